@@ -19,6 +19,10 @@ const (
 	minErrors = 10
 	// minRecovery is the number of requests without an error that show a recovery.
 	minRecovery = 3
+	// minTaskRequests is the number of requests that show whether a task fails, or whether the others work.
+	minTaskRequests = 3
+	// minServedPerError is the number of requests that working tasks serve for each error.
+	minServedPerError = 10
 )
 
 // Failure returns the recent outcomes of a route if most are errors, and otherwise nil.
@@ -45,6 +49,24 @@ func (t Traffic) Failure(st *state.State, r *clusterpb.HostRoute, now time.Time)
 		return nil
 	}
 	return recent
+}
+
+// FailingTasks returns the sorted IDs of the tasks that fail most of their requests, if the route's other tasks work.
+// The comparison rules out the clients' requests as the cause, so a few errors are enough.
+func (t Traffic) FailingTasks(r *clusterpb.HostRoute) (ids []string) {
+	var others *routestatspb.Outcomes
+	for id, o := range t.Of(r).GetTasks() {
+		if o.GetFailed() >= minTaskRequests && o.GetFailed() > o.GetServed() {
+			ids = append(ids, id)
+		} else {
+			others = addOutcomes(others, o)
+		}
+	}
+	if others.GetServed() < max(minTaskRequests, minServedPerError*others.GetFailed()) {
+		return nil
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 func mostlyFail(o *routestatspb.Outcomes) bool {

@@ -42,3 +42,25 @@ func TestIngressFailsUnlessItsWorkloadIsScaledToZero(t *testing.T) {
 		t.Error("the route of a workload without replicas is failing")
 	}
 }
+
+func TestTaskFailsOnlyIfTheOthersWork(t *testing.T) {
+	route := &clusterpb.HostRoute{OwnerId: "web", Route: &clusterpb.Route{Host: "shop.test"}}
+	for name, tt := range map[string]struct {
+		own, other *routestatspb.Outcomes // on each of three nodes
+		want       int
+	}{
+		"one request per node": {&routestatspb.Outcomes{Failed: 1}, &routestatspb.Outcomes{Served: 1}, 1},
+		"some errors":          {&routestatspb.Outcomes{Failed: 4, Served: 12}, &routestatspb.Outcomes{Served: 16}, 0},
+		"errors everywhere":    {&routestatspb.Outcomes{Failed: 9, Served: 7}, &routestatspb.Outcomes{Failed: 6, Served: 10}, 0},
+		"no comparison":        {&routestatspb.Outcomes{Failed: 1}, nil, 0},
+	} {
+		traffic := Traffic{make(map[routeKey]*routestatspb.RouteTraffic)}
+		for range 3 {
+			tasks := map[string]*routestatspb.Outcomes{"own": tt.own, "other": tt.other}
+			traffic.add(&routestatspb.RouteTraffic{Host: "shop.test", Path: "/", OwnerId: "web", Tasks: tasks})
+		}
+		if got := traffic.FailingTasks(route); len(got) != tt.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

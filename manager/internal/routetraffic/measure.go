@@ -68,7 +68,15 @@ func (t Traffic) add(r *routestatspb.RouteTraffic) {
 	const statusClasses = 6
 	key := routeKey{r.GetHost(), r.GetPath(), r.GetOwnerId(), r.GetExact()}
 	sum, a, b := t.routes[key], t.routes[key].GetCounts(), r.GetCounts()
+	tasks := sum.GetTasks()
+	if tasks == nil {
+		tasks = make(map[string]*routestatspb.Outcomes)
+	}
+	for id, o := range r.GetTasks() {
+		tasks[id] = addOutcomes(tasks[id], o)
+	}
 	t.routes[key] = &routestatspb.RouteTraffic{
+		Tasks:  tasks,
 		Recent: addOutcomes(sum.GetRecent(), r.GetRecent()), Latest: addOutcomes(sum.GetLatest(), r.GetLatest()),
 		Counts: &routestatspb.Counts{
 			Requests: a.GetRequests() + b.GetRequests(), RequestsPerSecond: a.GetRequestsPerSecond() + b.GetRequestsPerSecond(),

@@ -10,12 +10,14 @@ import (
 	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// TrafficFindings returns a finding for each route whose recent requests have mostly failed. Its key is the route's name.
+// TrafficFindings returns a finding for each route whose recent requests have mostly failed, overall or in some
+// tasks. Its key is the route's name.
 func TrafficFindings(st *state.State, traffic routetraffic.Traffic, now time.Time) (found []*clusterpb.Finding) {
 	for h := range st.Hosts() {
 		for _, r := range h.GetRoutes() {
@@ -26,6 +28,9 @@ func TrafficFindings(st *state.State, traffic routetraffic.Traffic, now time.Tim
 			name := spec.RouteName(r.GetRoute())
 			e := f.entry(&clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: h.GetId(), Name: strings.TrimSuffix(name, "/")}, trafficRemedies(st, r, f, now))
 			e.Key = name
+			if traffic.Failure(st, r, now) == nil { // other tasks still serve the route
+				e = asWarning(e)
+			}
 			found = append(found, e)
 		}
 	}
@@ -46,7 +51,7 @@ func trafficRemedies(st *state.State, r *clusterpb.HostRoute, f finding, now tim
 func diagnoseTraffic(st *state.State, traffic routetraffic.Traffic, r *clusterpb.HostRoute, now time.Time) (f finding, isFailing bool) {
 	o := traffic.Failure(st, r, now)
 	if o == nil {
-		return f, false
+		return diagnoseReplicas(st, traffic, r)
 	}
 	text := fmt.Sprintf("%d of %d requests to %s (service %s) failed in the last %s",
 		routestats.Errors(o), routestats.Errors(o)+o.GetServed(), spec.RouteName(r.GetRoute()), routeopt.OwnerName(r), routestats.RecentWindow)
@@ -54,6 +59,19 @@ func diagnoseTraffic(st *state.State, traffic routetraffic.Traffic, r *clusterpb
 		text += detail("no task is ready")
 	}
 	return finding{cause: whypb.Cause_CAUSE_ROUTE_FAILING, text: text}, true
+}
+
+// diagnoseReplicas names the tasks that fail while the route's other tasks work.
+func diagnoseReplicas(st *state.State, traffic routetraffic.Traffic, r *clusterpb.HostRoute) (f finding, isFailing bool) {
+	var names []string
+	for _, id := range traffic.FailingTasks(r) {
+		t, _ := st.Task(id)
+		if n, _ := st.Node(t.GetNodeId()); lifecycle.TakesConnections(t, n) {
+			names = append(names, taskName(st, t))
+		}
+	}
+	text := fmt.Sprintf("most requests to %s fail in %s, while the other tasks serve theirs", spec.RouteName(r.GetRoute()), list(names))
+	return finding{cause: whypb.Cause_CAUSE_ROUTE_FAILING, text: text}, len(names) > 0
 }
 
 // NeedsTraffic reports whether the case is about a service with routes, so that [Evidence] should have their traffic.

@@ -445,8 +445,11 @@ type RouteTraffic struct {
 	// counts covers the requested window.
 	Counts *Counts `protobuf:"bytes,5,opt,name=counts,proto3" json:"counts,omitempty"`
 	// recent covers the last 30 to 35 s, and latest covers the last 5 to 10 s.
-	Recent        *Outcomes `protobuf:"bytes,6,opt,name=recent,proto3" json:"recent,omitempty"`
-	Latest        *Outcomes `protobuf:"bytes,7,opt,name=latest,proto3" json:"latest,omitempty"`
+	Recent *Outcomes `protobuf:"bytes,6,opt,name=recent,proto3" json:"recent,omitempty"`
+	Latest *Outcomes `protobuf:"bytes,7,opt,name=latest,proto3" json:"latest,omitempty"`
+	// tasks has the last few requests to each task within the last 30 s, by task ID. A failed connection attempt counts
+	// even if another task has served the request.
+	Tasks         map[string]*Outcomes `protobuf:"bytes,8,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -526,6 +529,13 @@ func (x *RouteTraffic) GetRecent() *Outcomes {
 func (x *RouteTraffic) GetLatest() *Outcomes {
 	if x != nil {
 		return x.Latest
+	}
+	return nil
+}
+
+func (x *RouteTraffic) GetTasks() map[string]*Outcomes {
+	if x != nil {
+		return x.Tasks
 	}
 	return nil
 }
@@ -1121,7 +1131,7 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\x14MeasureRoutesRequest\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\"L\n" +
 	"\x15MeasureRoutesResponse\x123\n" +
-	"\x06routes\x18\x01 \x03(\v2\x1b.routestats.v1.RouteTrafficR\x06routes\"\xf8\x01\n" +
+	"\x06routes\x18\x01 \x03(\v2\x1b.routestats.v1.RouteTrafficR\x06routes\"\x89\x03\n" +
 	"\fRouteTraffic\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -1129,7 +1139,12 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\bowner_id\x18\x04 \x01(\tR\aownerId\x12-\n" +
 	"\x06counts\x18\x05 \x01(\v2\x15.routestats.v1.CountsR\x06counts\x12/\n" +
 	"\x06recent\x18\x06 \x01(\v2\x17.routestats.v1.OutcomesR\x06recent\x12/\n" +
-	"\x06latest\x18\a \x01(\v2\x17.routestats.v1.OutcomesR\x06latest\"\xe9\x02\n" +
+	"\x06latest\x18\a \x01(\v2\x17.routestats.v1.OutcomesR\x06latest\x12<\n" +
+	"\x05tasks\x18\b \x03(\v2&.routestats.v1.RouteTraffic.TasksEntryR\x05tasks\x1aQ\n" +
+	"\n" +
+	"TasksEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.routestats.v1.OutcomesR\x05value:\x028\x01\"\xe9\x02\n" +
 	"\x14ReadRouteLogsRequest\x12\x1a\n" +
 	"\x05hosts\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05hosts\x12 \n" +
 	"\bservices\x18\x02 \x03(\tB\x04\xe0\xf3\x18\x01R\bservices\x12 \n" +
@@ -1208,7 +1223,7 @@ func file_routestats_v1_routestats_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_routestats_v1_routestats_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+	file_routestats_v1_routestats_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 	file_routestats_v1_routestats_proto_goTypes  = []any{
 		(*GetRouteStatsRequest)(nil),  // 0: routestats.v1.GetRouteStatsRequest
 		(*GetRouteStatsResponse)(nil), // 1: routestats.v1.GetRouteStatsResponse
@@ -1224,56 +1239,59 @@ var (
 		(*AccessLogEntry)(nil),        // 11: routestats.v1.AccessLogEntry
 		(*ReadAccessLogRequest)(nil),  // 12: routestats.v1.ReadAccessLogRequest
 		(*ReadAccessLogResponse)(nil), // 13: routestats.v1.ReadAccessLogResponse
-		nil,                           // 14: routestats.v1.ReadRouteLogsRequest.CursorsEntry
-		nil,                           // 15: routestats.v1.ReadRouteLogsResponse.CursorsEntry
-		nil,                           // 16: routestats.v1.ReadAccessLogRequest.ServicesEntry
-		(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
-		(*v1.HostRoute)(nil),          // 18: cluster.v1.HostRoute
-		(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
+		nil,                           // 14: routestats.v1.RouteTraffic.TasksEntry
+		nil,                           // 15: routestats.v1.ReadRouteLogsRequest.CursorsEntry
+		nil,                           // 16: routestats.v1.ReadRouteLogsResponse.CursorsEntry
+		nil,                           // 17: routestats.v1.ReadAccessLogRequest.ServicesEntry
+		(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+		(*v1.HostRoute)(nil),          // 19: cluster.v1.HostRoute
+		(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
 	}
 )
 
 var file_routestats_v1_routestats_proto_depIdxs = []int32{
-	17, // 0: routestats.v1.GetRouteStatsRequest.window:type_name -> google.protobuf.Duration
+	18, // 0: routestats.v1.GetRouteStatsRequest.window:type_name -> google.protobuf.Duration
 	2,  // 1: routestats.v1.GetRouteStatsResponse.routes:type_name -> routestats.v1.RouteStats
-	18, // 2: routestats.v1.RouteStats.route:type_name -> cluster.v1.HostRoute
+	19, // 2: routestats.v1.RouteStats.route:type_name -> cluster.v1.HostRoute
 	3,  // 3: routestats.v1.RouteStats.counts:type_name -> routestats.v1.Counts
 	4,  // 4: routestats.v1.Counts.outcomes:type_name -> routestats.v1.Outcomes
-	17, // 5: routestats.v1.MeasureRoutesRequest.window:type_name -> google.protobuf.Duration
+	18, // 5: routestats.v1.MeasureRoutesRequest.window:type_name -> google.protobuf.Duration
 	7,  // 6: routestats.v1.MeasureRoutesResponse.routes:type_name -> routestats.v1.RouteTraffic
 	3,  // 7: routestats.v1.RouteTraffic.counts:type_name -> routestats.v1.Counts
 	4,  // 8: routestats.v1.RouteTraffic.recent:type_name -> routestats.v1.Outcomes
 	4,  // 9: routestats.v1.RouteTraffic.latest:type_name -> routestats.v1.Outcomes
-	19, // 10: routestats.v1.ReadRouteLogsRequest.since:type_name -> google.protobuf.Timestamp
-	14, // 11: routestats.v1.ReadRouteLogsRequest.cursors:type_name -> routestats.v1.ReadRouteLogsRequest.CursorsEntry
-	11, // 12: routestats.v1.ReadRouteLogsResponse.entries:type_name -> routestats.v1.AccessLogEntry
-	15, // 13: routestats.v1.ReadRouteLogsResponse.cursors:type_name -> routestats.v1.ReadRouteLogsResponse.CursorsEntry
-	19, // 14: routestats.v1.ReadRouteLogsResponse.read_at:type_name -> google.protobuf.Timestamp
-	19, // 15: routestats.v1.AccessLogEntry.at:type_name -> google.protobuf.Timestamp
-	17, // 16: routestats.v1.AccessLogEntry.duration:type_name -> google.protobuf.Duration
-	10, // 17: routestats.v1.AccessLogEntry.next:type_name -> routestats.v1.Cursor
-	19, // 18: routestats.v1.ReadAccessLogRequest.since:type_name -> google.protobuf.Timestamp
-	16, // 19: routestats.v1.ReadAccessLogRequest.services:type_name -> routestats.v1.ReadAccessLogRequest.ServicesEntry
-	10, // 20: routestats.v1.ReadAccessLogRequest.cursor:type_name -> routestats.v1.Cursor
-	11, // 21: routestats.v1.ReadAccessLogResponse.entries:type_name -> routestats.v1.AccessLogEntry
-	10, // 22: routestats.v1.ReadAccessLogResponse.start:type_name -> routestats.v1.Cursor
-	10, // 23: routestats.v1.ReadAccessLogResponse.end:type_name -> routestats.v1.Cursor
-	10, // 24: routestats.v1.ReadRouteLogsRequest.CursorsEntry.value:type_name -> routestats.v1.Cursor
-	10, // 25: routestats.v1.ReadRouteLogsResponse.CursorsEntry.value:type_name -> routestats.v1.Cursor
-	19, // 26: routestats.v1.ReadAccessLogRequest.ServicesEntry.value:type_name -> google.protobuf.Timestamp
-	0,  // 27: routestats.v1.RouteStatsService.GetRouteStats:input_type -> routestats.v1.GetRouteStatsRequest
-	8,  // 28: routestats.v1.RouteStatsService.ReadRouteLogs:input_type -> routestats.v1.ReadRouteLogsRequest
-	5,  // 29: routestats.v1.ProxyService.MeasureRoutes:input_type -> routestats.v1.MeasureRoutesRequest
-	12, // 30: routestats.v1.ProxyService.ReadAccessLog:input_type -> routestats.v1.ReadAccessLogRequest
-	1,  // 31: routestats.v1.RouteStatsService.GetRouteStats:output_type -> routestats.v1.GetRouteStatsResponse
-	9,  // 32: routestats.v1.RouteStatsService.ReadRouteLogs:output_type -> routestats.v1.ReadRouteLogsResponse
-	6,  // 33: routestats.v1.ProxyService.MeasureRoutes:output_type -> routestats.v1.MeasureRoutesResponse
-	13, // 34: routestats.v1.ProxyService.ReadAccessLog:output_type -> routestats.v1.ReadAccessLogResponse
-	31, // [31:35] is the sub-list for method output_type
-	27, // [27:31] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	14, // 10: routestats.v1.RouteTraffic.tasks:type_name -> routestats.v1.RouteTraffic.TasksEntry
+	20, // 11: routestats.v1.ReadRouteLogsRequest.since:type_name -> google.protobuf.Timestamp
+	15, // 12: routestats.v1.ReadRouteLogsRequest.cursors:type_name -> routestats.v1.ReadRouteLogsRequest.CursorsEntry
+	11, // 13: routestats.v1.ReadRouteLogsResponse.entries:type_name -> routestats.v1.AccessLogEntry
+	16, // 14: routestats.v1.ReadRouteLogsResponse.cursors:type_name -> routestats.v1.ReadRouteLogsResponse.CursorsEntry
+	20, // 15: routestats.v1.ReadRouteLogsResponse.read_at:type_name -> google.protobuf.Timestamp
+	20, // 16: routestats.v1.AccessLogEntry.at:type_name -> google.protobuf.Timestamp
+	18, // 17: routestats.v1.AccessLogEntry.duration:type_name -> google.protobuf.Duration
+	10, // 18: routestats.v1.AccessLogEntry.next:type_name -> routestats.v1.Cursor
+	20, // 19: routestats.v1.ReadAccessLogRequest.since:type_name -> google.protobuf.Timestamp
+	17, // 20: routestats.v1.ReadAccessLogRequest.services:type_name -> routestats.v1.ReadAccessLogRequest.ServicesEntry
+	10, // 21: routestats.v1.ReadAccessLogRequest.cursor:type_name -> routestats.v1.Cursor
+	11, // 22: routestats.v1.ReadAccessLogResponse.entries:type_name -> routestats.v1.AccessLogEntry
+	10, // 23: routestats.v1.ReadAccessLogResponse.start:type_name -> routestats.v1.Cursor
+	10, // 24: routestats.v1.ReadAccessLogResponse.end:type_name -> routestats.v1.Cursor
+	4,  // 25: routestats.v1.RouteTraffic.TasksEntry.value:type_name -> routestats.v1.Outcomes
+	10, // 26: routestats.v1.ReadRouteLogsRequest.CursorsEntry.value:type_name -> routestats.v1.Cursor
+	10, // 27: routestats.v1.ReadRouteLogsResponse.CursorsEntry.value:type_name -> routestats.v1.Cursor
+	20, // 28: routestats.v1.ReadAccessLogRequest.ServicesEntry.value:type_name -> google.protobuf.Timestamp
+	0,  // 29: routestats.v1.RouteStatsService.GetRouteStats:input_type -> routestats.v1.GetRouteStatsRequest
+	8,  // 30: routestats.v1.RouteStatsService.ReadRouteLogs:input_type -> routestats.v1.ReadRouteLogsRequest
+	5,  // 31: routestats.v1.ProxyService.MeasureRoutes:input_type -> routestats.v1.MeasureRoutesRequest
+	12, // 32: routestats.v1.ProxyService.ReadAccessLog:input_type -> routestats.v1.ReadAccessLogRequest
+	1,  // 33: routestats.v1.RouteStatsService.GetRouteStats:output_type -> routestats.v1.GetRouteStatsResponse
+	9,  // 34: routestats.v1.RouteStatsService.ReadRouteLogs:output_type -> routestats.v1.ReadRouteLogsResponse
+	6,  // 35: routestats.v1.ProxyService.MeasureRoutes:output_type -> routestats.v1.MeasureRoutesResponse
+	13, // 36: routestats.v1.ProxyService.ReadAccessLog:output_type -> routestats.v1.ReadAccessLogResponse
+	33, // [33:37] is the sub-list for method output_type
+	29, // [29:33] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_routestats_v1_routestats_proto_init() }
@@ -1289,7 +1307,7 @@ func file_routestats_v1_routestats_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_routestats_v1_routestats_proto_rawDesc), len(file_routestats_v1_routestats_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -52,6 +52,7 @@ type backend struct {
 	plain, once, h2c atomic.Pointer[http.Transport]
 	failedAt         atomic.Pointer[time.Time]
 	retired          atomic.Bool
+	recent           recentRequests
 }
 
 func newBackend(key backendKey) *backend {

@@ -91,6 +91,7 @@ func (x *exchange) send(r *http.Request, target func(*route) *route) (*http.Resp
 		if _, unreachable := errors.AsType[dialError](err); !unreachable || deliveries.Load() > 0 || r.Context().Err() != nil || x.body.started() {
 			return response, err
 		}
+		b.recent.add(outcomeFailed)
 		tried, failure = append(tried, b), err
 		r = r.Clone(r.Context())
 	}

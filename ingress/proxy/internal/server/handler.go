@@ -230,7 +230,11 @@ func (x *exchange) finish(ctx context.Context) {
 	var service, task string
 	if x.route != nil {
 		service = x.route.service
-		x.route.outcomes[x.outcome(ctx)].Add(1)
+		result := x.outcome(ctx)
+		x.route.outcomes[result].Add(1)
+		if x.backend != nil {
+			x.backend.recent.add(result)
+		}
 		x.route.record(x.out.code, x.out.bytes, x.startedAt)
 	}
 	if x.backend != nil {

@@ -117,7 +117,7 @@ func (h *history) traffic(window time.Duration) (all []*routestatspb.RouteTraffi
 			counts := now.countsSince(before(window))
 			counts.RequestsPerSecond = float64(counts.GetRequests()) / max(at-windowStart(at, window), time.Second).Seconds()
 			all = append(all, &routestatspb.RouteTraffic{
-				Host: name, Path: r.path, Exact: r.exact, OwnerId: r.serviceID,
+				Host: name, Path: r.path, Exact: r.exact, OwnerId: r.serviceID, Tasks: r.taskOutcomes(),
 				Counts: counts, Recent: now.outcomesSince(before(routestats.RecentWindow)), Latest: now.outcomesSince(before(tick)),
 			})
 		}

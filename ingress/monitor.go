@@ -1,7 +1,6 @@
 package ingress
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -94,11 +93,6 @@ func (m *Monitor) Settings(ctx context.Context) error {
 		errs = append(errs, &f)
 	}
 	return errors.Join(errs...)
-}
-
-// Connections probes a few local tasks, and returns a [Finding] if some do not respond. Calls must not overlap.
-func (m *Monitor) Connections(ctx context.Context) error {
-	return m.endpoints.Check(ctx, m.plane.cfg.Netns, cmp.Or(m.plane.want.Load(), &Want{}).Tasks)
 }
 
 // ping probes the tunnels in rounds until ctx is done.

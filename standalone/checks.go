@@ -43,6 +43,7 @@ func (h *Host) Checks(inCluster func() bool) []trouble.Check {
 		records("standalone containers", func(context.Context) error { return engine.Damage(h.engine) }),
 		records("bridge networks", func(context.Context) error { return bridge.Damage(h.bridges) }),
 		{Name: "standalone containers", Look: engine.Failing(h.engine), Cause: whypb.Cause_CAUSE_CONTAINER_FAILING, Warning: true},
+		{Name: "container ports", Look: watchConnections(h.List), Warning: true, Incidental: true},
 		{Name: "bridge firewall", Look: firewall, Period: firewallPeriod, Warning: true, Incidental: true, Before: trouble.Bridge},
 		{Name: "routing", Look: routing, Period: firewallPeriod, Warning: true, Before: trouble.Bridge},
 	}

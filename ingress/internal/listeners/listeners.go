@@ -21,6 +21,7 @@ const (
 	// Kernel constants (linux/inet_diag.h, net/tcp_states.h).
 	diagRequest = 56 // bytes of inet_diag_req_v2
 	diagMessage = 72 // minimum size of inet_diag_msg
+	diagQueue   = 56 // offset of idiag_rqueue
 	diagV6Only  = 11 // INET_DIAG_SKV6ONLY
 	tcpListen   = 10
 	tcpClose    = 7 // the state of an unconnected UDP socket
@@ -29,14 +30,14 @@ const (
 // List returns the addresses of the listening TCP or UDP sockets in the calling thread's
 // network namespace. The unspecified address means all addresses.
 func List(protocol uint8) (all []netip.AddrPort, err error) {
-	err = eachListener(protocol, func(at netip.AddrPort, _ bool) { all = append(all, at) })
+	err = eachListener(protocol, func(at netip.AddrPort, _ bool, _ uint32) { all = append(all, at) })
 	return all, err
 }
 
 // Families reports the address families in which a TCP or UDP port of a network namespace accepts external clients.
 func Families(netns string, l desired.Listener) (v4, v6 bool, err error) {
 	err = namespace.In(netns, func() error {
-		return eachListener(l.Protocol, func(at netip.AddrPort, v6Only bool) {
+		return eachListener(l.Protocol, func(at netip.AddrPort, v6Only bool, _ uint32) {
 			if a := at.Addr().Unmap(); at.Port() == l.Port && !a.IsLoopback() {
 				v4 = v4 || a.Is4() || a.IsUnspecified() && !v6Only
 				v6 = v6 || a.Is6()
@@ -49,7 +50,7 @@ func Families(netns string, l desired.Listener) (v4, v6 bool, err error) {
 // OnLocalhost reports whether a socket of a network namespace listens on a port of 127.0.0.1 or ::1.
 func OnLocalhost(netns string, l desired.Listener) (found bool, err error) {
 	err = namespace.In(netns, func() error {
-		return eachListener(l.Protocol, func(at netip.AddrPort, _ bool) {
+		return eachListener(l.Protocol, func(at netip.AddrPort, _ bool, _ uint32) {
 			a := at.Addr().Unmap()
 			found = found || at.Port() == l.Port && (a == netip.AddrFrom4([4]byte{127, 0, 0, 1}) || a == netip.IPv6Loopback())
 		})
@@ -57,8 +58,23 @@ func OnLocalhost(netns string, l desired.Listener) (found bool, err error) {
 	return found, err
 }
 
-// eachListener calls do for each listening socket. v6Only is the socket's IPV6_V6ONLY option.
-func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error {
+// AcceptQueues returns the number of connections that wait to be accepted, for each TCP port of a network namespace
+// that is open to external clients.
+func AcceptQueues(netns string) (map[uint16]uint32, error) {
+	queues := make(map[uint16]uint32)
+	err := namespace.In(netns, func() error {
+		return eachListener(unix.IPPROTO_TCP, func(at netip.AddrPort, _ bool, queued uint32) {
+			if !at.Addr().Unmap().IsLoopback() {
+				queues[at.Port()] += queued
+			}
+		})
+	})
+	return queues, err
+}
+
+// eachListener calls do for each listening socket. v6Only is the socket's IPV6_V6ONLY option. For TCP, queued is
+// the length of its accept queue.
+func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool, queued uint32)) error {
 	state := tcpListen
 	if protocol == unix.IPPROTO_UDP {
 		state = tcpClose
@@ -84,7 +100,7 @@ func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool)) error
 			if family == unix.AF_INET6 {
 				addr = netip.AddrFrom16([16]byte(m[8:24]))
 			}
-			do(netip.AddrPortFrom(addr, port), slices.Equal(kernel.Attribute(m, diagMessage, diagV6Only), []byte{1}))
+			do(netip.AddrPortFrom(addr, port), slices.Equal(kernel.Attribute(m, diagMessage, diagV6Only), []byte{1}), binary.NativeEndian.Uint32(m[diagQueue:]))
 		}
 	}
 	return nil
@@ -118,7 +134,7 @@ func Conflicts(netns string, ports []desired.Port, local set.Set[netip.Addr]) (f
 			continue
 		}
 		err := namespace.In(netns, func() error {
-			return eachListener(protocol, func(at netip.AddrPort, v6Only bool) {
+			return eachListener(protocol, func(at netip.AddrPort, v6Only bool, _ uint32) {
 				key := desired.PortKey{Protocol: protocol, Port: at.Port()}
 				bound[key] = append(bound[key], at.Addr().Unmap())
 				if at.Addr() == netip.IPv6Unspecified() && !v6Only {

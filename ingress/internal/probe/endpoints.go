@@ -3,112 +3,150 @@ package probe
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 	"os"
 	"slices"
 	"sync"
-	"time"
 
-	"golang.org/x/net/ipv4"
 	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/listeners"
 	"github.com/muster/muster/ingress/namespace"
-	"github.com/muster/muster/internal/text"
 )
 
 const (
-	// A round probes endpointBatch endpoints in turn, and those that have failed.
+	// A round probes endpointBatch endpoints in turn, and the suspects.
 	endpointBatch = 6
-	// failedRounds is the number of consecutive failures after which an endpoint is reported.
+	// failedRounds is the number of rounds with a failure after which an endpoint is reported.
 	failedRounds = 4
-	synTimeout   = time.Second
-	// discardPort is probed in a task that has no known TCP port. A reset is a response too.
+	// closedRounds is the number of rounds that a process has to open a port.
+	closedRounds = 7
+	// discardPort is probed in a container that has no known TCP port. A reset is a response too.
 	discardPort = 9
 )
 
-// Endpoints detects local tasks that do not respond to connection attempts. The zero value is ready to use.
+// Endpoint is a local task or standalone container.
+type Endpoint struct {
+	// Name identifies the endpoint. Netns is the path of its network namespace.
+	Name, Netns string
+	// Addr is an IPv4 address.
+	Addr netip.Addr
+	// Ports are the TCP ports that get connections.
+	Ports []uint16
+	// MustRespond is false if the endpoint may be unreachable by design. It is then reported only if it used to respond.
+	MustRespond bool
+}
+
+// Symptoms has the sorted names of the endpoints that keep failing.
+type Symptoms struct {
+	// Unresponsive endpoints do not respond to a SYN. Stalled ones have a growing accept queue. Closed ones listen on
+	// none of their ports.
+	Unresponsive, Stalled, Closed []string
+}
+
+// Endpoints detects local endpoints that do not accept connections. The zero value is ready to use.
 type Endpoints struct {
-	known map[netip.AddrPort]*results
+	known map[string]*results
 	round int
 }
 
-// results has the round of an endpoint's last probe, the number of its responses, and its consecutive failures.
+// sample is the result of one probe. queues is nil if the sockets could not be listed.
+type sample struct {
+	synError error
+	queues   map[uint16]uint32
+}
+
+// results summarizes the probes of one endpoint.
 type results struct {
-	task                    string
-	round, answered, failed int
+	Endpoint
+	round, answered int // the round of the last probe, and the number of responses
+	failed, closed  int // consecutive probes without a response, and without a listener
+	queued          uint32
+	grown           int // how often queued has grown since it last shrank
 }
 
-// Check runs one round, and returns a [Finding] if some tasks keep failing. Calls must not overlap.
-func (e *Endpoints) Check(ctx context.Context, netns string, tasks []desired.Task) error {
-	return e.check(tasks, func(to netip.AddrPort) error { return namespace.In(netns, func() error { return sendSYN(ctx, to) }) })
-}
-
-func (e *Endpoints) check(tasks []desired.Task, send func(netip.AddrPort) error) error {
-	old := e.known
-	e.known, e.round = make(map[netip.AddrPort]*results), e.round+1
-	for _, t := range tasks {
-		ports := slices.Concat(t.Ports, []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: discardPort}})
-		port := ports[slices.IndexFunc(ports, func(l desired.Listener) bool { return l.Protocol == unix.IPPROTO_TCP })].Port
-		if addrs := desired.TaskAddrs(t); len(addrs) > 0 && addrs[0].Is4() {
-			p := netip.AddrPortFrom(addrs[0], port)
-			e.known[p] = cmp.Or(old[p], &results{})
-			e.known[p].task = t.ID
+// Check runs one round from the network namespace netns. Calls must not overlap.
+func (e *Endpoints) Check(ctx context.Context, netns string, endpoints []Endpoint) Symptoms {
+	return e.check(endpoints, func(to Endpoint) (s sample) {
+		port := uint16(discardPort)
+		if len(to.Ports) > 0 {
+			port = to.Ports[0]
+			if queues, err := listeners.AcceptQueues(to.Netns); err == nil {
+				s.queues = queues
+			}
 		}
+		s.synError = namespace.In(netns, func() error { return sendSYN(ctx, netip.AddrPortFrom(to.Addr, port)) })
+		return s
+	})
+}
+
+func (e *Endpoints) check(endpoints []Endpoint, probe func(Endpoint) sample) (found Symptoms) {
+	known := make(map[string]*results)
+	for _, endpoint := range endpoints {
+		known[endpoint.Name] = cmp.Or(e.known[endpoint.Name], &results{})
+		known[endpoint.Name].Endpoint = endpoint
 	}
+	e.known = known
+	e.round++
 	var probing sync.WaitGroup
-	for i, p := range slices.SortedFunc(maps.Keys(e.known), func(a, b netip.AddrPort) int { return e.known[a].round - e.known[b].round }) {
-		if r := e.known[p]; i < endpointBatch || r.failed > 0 {
+	for i, r := range slices.SortedFunc(maps.Values(known), func(a, b *results) int { return a.round - b.round }) {
+		if isSuspect := r.failed > 0 || r.closed > 0 || r.grown > 0; isSuspect || i < endpointBatch {
 			r.round = e.round
-			probing.Go(func() { r.record(send(p), p.Port() != discardPort) })
+			probing.Go(func() {
+				s := probe(r.Endpoint)
+				r.recordSYN(s.synError)
+				r.recordQueues(s.queues)
+			})
 		}
 	}
 	probing.Wait()
-	var failing []string
-	for p, r := range e.known {
-		if r.failed >= failedRounds {
-			failing = append(failing, fmt.Sprintf("%s (%s)", r.task, p.Addr()))
+	for _, name := range slices.Sorted(maps.Keys(known)) {
+		switch r := known[name]; {
+		case r.failed >= failedRounds:
+			found.Unresponsive = append(found.Unresponsive, name)
+		case r.grown >= failedRounds:
+			found.Stalled = append(found.Stalled, name)
+		case r.closed >= closedRounds:
+			found.Closed = append(found.Closed, name)
 		}
 	}
-	if slices.Sort(failing); len(failing) == 0 {
-		return nil
-	}
-	return &Finding{Text: "tasks do not respond to connection attempts from their own node, for an unknown reason: " + text.List(failing, 3)}
+	return found
 }
 
-// record ignores the failures that a deliberate restriction can cause: the host's firewall for its own processes, and
-// the task's own firewall on a port that it does not serve.
-func (r *results) record(err error, isServed bool) {
-	isLost := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED)
-	if r.failed++; !isLost || !isServed && r.answered < 2 {
-		r.failed = 0
-	}
+// recordSYN ignores the failures that a deliberate restriction can cause: the host's firewall for its own processes, and
+// the endpoint's own firewall on a port that it does not serve.
+func (r *results) recordSYN(err error) {
 	if err == nil {
 		r.answered++
 	}
+	isLost := errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, unix.EHOSTUNREACH) || errors.Is(err, unix.ECONNREFUSED)
+	if isLost && (r.MustRespond || r.answered >= 2) {
+		r.failed++
+	} else {
+		r.failed = 0
+	}
 }
 
-// sendSYN returns nil if an IPv4 address responds to a SYN. No socket has the source port, so the kernel resets the
-// half-open connection, and the application never sees it.
-func sendSYN(ctx context.Context, to netip.AddrPort) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "ip4:tcp", to.Addr().String())
-	if err != nil {
-		return err
+// recordQueues counts only the growth of an accept queue, because the queue of a busy server may never be empty.
+func (r *results) recordQueues(queues map[uint16]uint32) {
+	var queued uint32
+	isClosed := queues != nil
+	for _, port := range r.Ports {
+		n, listens := queues[port]
+		queued += n
+		isClosed = isClosed && !listens
 	}
-	defer conn.Close()
-	from, _ := netip.ParseAddr(conn.LocalAddr().String())
-	if _, err := conn.Write(firstPacket(unix.IPPROTO_TCP, netip.AddrPortFrom(from, sourcePort), to)[ipv4.HeaderLen:]); err != nil {
-		return err
+	if isClosed {
+		r.closed++
+	} else {
+		r.closed = 0
 	}
-	_ = conn.SetReadDeadline(time.Now().Add(synTimeout))
-	for packet := make([]byte, 64); ; {
-		if _, err := conn.Read(packet); err != nil || binary.BigEndian.Uint16(packet[4*(packet[0]&0xf)+2:]) == sourcePort {
-			return err
-		}
+	if queued > r.queued {
+		r.grown++
+	} else if queued < r.queued {
+		r.grown = 0
 	}
+	r.queued = queued
 }

@@ -1,41 +1,63 @@
 package probe
 
 import (
-	"net/netip"
 	"os"
 	"testing"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/ingress/internal/desired"
 )
 
 func TestEndpoints(t *testing.T) {
-	served := []desired.Listener{{Protocol: unix.IPPROTO_TCP, Port: 80}}
 	for name, tt := range map[string]struct {
-		ports    []desired.Listener
-		answered int
-		err      error
-		found    bool
+		mustRespond bool
+		answered    int
+		err         error
+		found       bool
 	}{
-		"a served port":               {served, 0, os.ErrDeadlineExceeded, true},
-		"the host's firewall":         {served, 0, unix.EPERM, false},
-		"the task's firewall":         {nil, 1, os.ErrDeadlineExceeded, false},
-		"a task that used to respond": {nil, 2, os.ErrDeadlineExceeded, true},
+		"a served port":               {true, 0, os.ErrDeadlineExceeded, true},
+		"the host's firewall":         {true, 0, unix.EPERM, false},
+		"the task's firewall":         {false, 1, os.ErrDeadlineExceeded, false},
+		"a task that used to respond": {false, 2, os.ErrDeadlineExceeded, true},
 	} {
 		var e Endpoints
-		tasks := []desired.Task{{ID: "t", Ports: tt.ports, Attachments: []desired.Attachment{{Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}}}}}
-		round := func(result error) error { return e.check(tasks, func(netip.AddrPort) error { return result }) }
+		isReported := func(result error) bool {
+			found := e.check([]Endpoint{{Name: "t", MustRespond: tt.mustRespond}}, func(Endpoint) sample { return sample{synError: result} })
+			return len(found.Unresponsive) > 0
+		}
 		for range tt.answered {
-			_ = round(nil)
+			isReported(nil)
 		}
 		for i := 1; i <= failedRounds; i++ {
-			if err := round(tt.err); (err != nil) != (tt.found && i == failedRounds) {
-				t.Errorf("%s: round %d: %v", name, i, err)
+			if got := isReported(tt.err); got != (tt.found && i == failedRounds) {
+				t.Errorf("%s: round %d: %v", name, i, got)
 			}
 		}
-		if err := round(nil); err != nil {
-			t.Errorf("%s: after a response: %v", name, err)
+		if isReported(nil) {
+			t.Errorf("%s: reported after a response", name)
+		}
+	}
+}
+
+func TestListenersOfEndpoints(t *testing.T) {
+	for name, tt := range map[string]struct {
+		port            uint16
+		queued          []uint32
+		stalled, closed int
+	}{
+		"idle":               {80, make([]uint32, closedRounds), 0, 0},
+		"busy":               {80, []uint32{9, 9, 10, 8, 9, 10, 10}, 0, 0},
+		"accepts nothing":    {80, []uint32{1, 2, 2, 3, 4, 4}, 1, 0},
+		"accepts again":      {80, []uint32{1, 2, 3, 4, 0}, 0, 0},
+		"about to listen":    {8000, make([]uint32, closedRounds-1), 0, 0},
+		"on a different one": {8000, make([]uint32, closedRounds), 0, 1},
+	} {
+		var e Endpoints
+		var found Symptoms
+		for _, n := range tt.queued {
+			found = e.check([]Endpoint{{Name: "c", Ports: []uint16{80, 443}}}, func(Endpoint) sample { return sample{queues: map[uint16]uint32{tt.port: n}} })
+		}
+		if len(found.Stalled) != tt.stalled || len(found.Closed) != tt.closed {
+			t.Errorf("%s: got %+v", name, found)
 		}
 	}
 }

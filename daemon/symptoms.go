@@ -1,37 +1,31 @@
 package daemon
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"net"
-	"net/netip"
 	"slices"
-	"strconv"
-	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
-	"golang.org/x/sys/unix"
 
-	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/internal/finding"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
-	"github.com/muster/muster/worker/supervise"
+	"github.com/muster/muster/worker/tasklog"
 	"github.com/muster/muster/worker/trouble"
 )
 
 // symptomChecks returns the checks that notice that the host cannot do its job, whatever the cause.
 func (r *runtime) symptomChecks() []trouble.Check {
+	lostLines := func() (uint64, string) { return tasklog.Lost(r.cfg.RunDir) }
 	return []trouble.Check{
 		{Name: "container runtime", Look: r.canary.Trouble, Cause: whypb.Cause_CAUSE_STARTS_FAILING},
 		scan(warning("default route", watchDefaultRoutes(netlink.RouteGet), whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST)),
 		warning("default gateway", watchGateway(gatewayState), whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST),
 		{Name: "containers", Look: containerd.WatchVitals(r.executor, r.describeContainer), Period: scanPeriod, Warning: true},
-		warning("logger", watchChild(&r.logger, new(atomic.Bool)), whypb.Cause_CAUSE_PROCESS_STUCK),
-		warning("resolver", watchChild(&r.resolver, &r.member), whypb.Cause_CAUSE_PROCESS_STUCK),
+		warning("logger", watchChild(&r.logger, func() bool { return false }), whypb.Cause_CAUSE_PROCESS_STUCK),
+		warning("resolver", watchChild(&r.resolver, r.member.Load), whypb.Cause_CAUSE_PROCESS_STUCK),
+		warning("logs", watchLogLoss(lostLines, r.explainsLogLoss), whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
+		warning("lookups", r.names.WatchClients(), whypb.Cause_CAUSE_LOOKUP_FAILED),
 		warning("name servers", r.checkLookups, whypb.Cause_CAUSE_LOOKUP_FAILED),
 	}
 }
@@ -44,45 +38,12 @@ func (r *runtime) explainsStarts() bool {
 	})
 }
 
-// watchChild returns a check for a stuck helper process, which applies unless it has another check.
-func watchChild(child *atomic.Pointer[supervise.Child], hasCheck *atomic.Bool) func(context.Context) error {
-	var stalls containerd.Stalls
-	return func(context.Context) error {
-		if stuck := stalls.Check(strconv.Itoa(cmp.Or(child.Load(), &supervise.Child{}).Pid())); stuck != "" && !hasCheck.Load() {
-			return errors.New(stuck)
-		}
-		return nil
-	}
-}
-
-// watchGateway returns a check for an IPv4 default gateway that fails to resolve, after one has worked.
-func watchGateway(state func(context.Context) (net.IP, int)) func(context.Context) error {
-	worked := false
-	return func(ctx context.Context) error {
-		gateway, nud := state(ctx)
-		if worked = worked || nud == netlink.NUD_REACHABLE; worked && nud&(netlink.NUD_FAILED|netlink.NUD_INCOMPLETE) != 0 {
-			return &finding.Error{Key: "gateway", Text: gateway.String() + " does not respond to ARP requests", Remedy: "Check the router, and the host's link and route."}
-		}
-		return nil
-	}
-}
-
-// gatewayState returns the state of the gateway's neighbor entry, or 0. A ping makes the kernel verify a doubtful one.
-func gatewayState(ctx context.Context) (gateway net.IP, nud int) {
-	routes, _ := netlink.RouteGet(net.ParseIP("198.51.100.1"))
-	if len(routes) == 0 || routes[0].Gw.To4() == nil {
-		return nil, 0
-	}
-	gateway, get := routes[0].Gw.To4(), nl.NewNetlinkRequest(unix.RTM_GETNEIGH, 0) // a dump would grow with the cluster
-	get.AddData(&netlink.Ndmsg{Family: unix.AF_INET, Index: uint32(routes[0].LinkIndex)})
-	get.AddData(nl.NewRtAttr(netlink.NDA_DST, gateway))
-	if entries, _ := get.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWNEIGH); len(entries) > 0 {
-		nud = int(nl.NativeEndian().Uint16(entries[0][8:])) // ndmsg.ndm_state
-	}
-	if nud&(netlink.NUD_REACHABLE|netlink.NUD_PERMANENT|netlink.NUD_NOARP) == 0 {
-		_, _ = echo.Try(ctx, [][]echo.Request{{{To: netip.AddrFrom4([4]byte(gateway)), Size: 100}}}) // many gateways ignore it
-	}
-	return gateway, nud
+// explainsLogLoss reports whether a check has found the state directory full or unwritable.
+func (r *runtime) explainsLogLoss() bool {
+	return slices.ContainsFunc(r.troubles.Failures(), func(failure trouble.Failure) bool {
+		cause := finding.CauseOf(failure.Finding().GetCode())
+		return cause == whypb.Cause_CAUSE_DISK_FULL || cause == whypb.Cause_CAUSE_STATE_UNWRITABLE
+	})
 }
 
 func (r *runtime) checkLookups(context.Context) error {
@@ -93,30 +54,4 @@ func (r *runtime) checkLookups(context.Context) error {
 		return errors.New(outage.Text)
 	}
 	return nil
-}
-
-// watchDefaultRoutes returns a check for each address family in which the host has lost its route to other networks. It
-// looks up documentation addresses, which follows routing rules too, and sends nothing.
-func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(context.Context) error {
-	targets, existed := map[string]string{"IPv4": "198.51.100.1", "IPv6": "2001:db8:ffff::1"}, make(map[string]bool)
-	severities := map[string]clusterpb.Finding_Severity{"IPv4": finding.SeverityError, "IPv6": finding.SeverityWarning}
-	return func(context.Context) error {
-		var errs []error
-		for _, family := range []string{"IPv4", "IPv6"} {
-			_, err := lookUp(net.ParseIP(targets[family]))
-			existed[family] = existed[family] || err == nil
-			// The last two are the errors of routes of the types blackhole and prohibit.
-			errno, _ := errors.AsType[unix.Errno](err)
-			if existed[family] && slices.Contains([]unix.Errno{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EINVAL, unix.EACCES}, errno) {
-				errs = append(errs, &finding.Error{Key: family, Severity: severities[family], Text: "the host has lost its " + family + " default route"})
-			}
-		}
-		return errors.Join(errs...)
-	}
-}
-
-// check sends a query without a deadline, so that a proxy that hangs makes the check time out.
-func (p *routeProxy) check(ctx context.Context) error {
-	_, _ = p.Responses(context.WithoutCancel(ctx), "") // Trouble reports a proxy that is needed and not running
-	return p.Trouble(ctx)
 }

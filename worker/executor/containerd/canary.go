@@ -45,14 +45,18 @@ func (c *Canary) observe(ctx context.Context, isLast bool) (done func(error)) {
 	slow := time.AfterFunc(slowStart, c.due.Notify)
 	return func(err error) {
 		slow.Stop()
-		text := fmt.Sprint(err) // a missing runtime has the same kind of error as a wrong command
-		isCommand := errors.Is(err, executor.ErrCommand) && !strings.Contains(text, `runc"`) && !strings.Contains(text, `crun"`)
-		if err != nil && ctx.Err() == nil && !errdefs.IsAlreadyExists(err) && !isCommand {
+		if err != nil && ctx.Err() == nil && !errdefs.IsAlreadyExists(err) && !isWrongCommand(err) {
 			c.due.Notify()
 		} else if err == nil && isLast {
 			c.started.Add(1)
 		}
 	}
+}
+
+// isWrongCommand excludes a missing runtime, which has the same kind of error.
+func isWrongCommand(err error) bool {
+	text := err.Error()
+	return errors.Is(err, executor.ErrCommand) && !strings.Contains(text, `runc"`) && !strings.Contains(text, `crun"`)
 }
 
 // Trouble returns the failure of the test container, or nil.
@@ -65,14 +69,21 @@ func (c *Canary) Trouble(context.Context) error {
 
 // Run runs the tests until ctx is done. They are suspended while isExplained reports that the cause is known.
 func (c *Canary) Run(ctx context.Context, x *Executor, isExplained func() bool) {
-	c.run(ctx, func() error { return conclusive(testStart(ctx, x), x.cfg.Init, readFile("/proc/loadavg")) }, func() bool { return x.cfg.Init == "" || isExplained() })
+	test := func() error {
+		err := testStart(ctx, x)
+		return conclusive(err, x.cfg.Init, readFile("/proc/loadavg"))
+	}
+	c.run(ctx, test, func() bool { return x.cfg.Init == "" || isExplained() })
 }
 
 // conclusive drops the failures of a test that are not the node's: those of its own program, and a hang under high load.
 func conclusive(err error, program, loadavg string) error {
 	var load float64
 	_, _ = fmt.Sscan(loadavg, &load)
-	if text := fmt.Sprint(err); strings.Contains(text, pausePath) || strings.Contains(text, program) || errors.Is(err, errCanaryHung) && load > 2*float64(runtime.NumCPU()) {
+	text := fmt.Sprint(err)
+	isOwnFailure := strings.Contains(text, pausePath) || strings.Contains(text, program)
+	isOverloaded := errors.Is(err, errCanaryHung) && load > 2*float64(runtime.NumCPU())
+	if isOwnFailure || isOverloaded {
 		return nil
 	}
 	return err
@@ -85,7 +96,9 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained func() 
 			return
 		case <-c.due:
 		}
-		started, skipped, delay := c.started.Load(), isExplained(), canaryRetry
+		started := c.started.Load()
+		skipped := isExplained()
+		delay := canaryRetry
 		var err error
 		if !skipped {
 			err = test()
@@ -96,7 +109,8 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained func() 
 			c.failure.Store(nil)
 			c.due.Notify()
 		case err == nil, c.started.Load() != started: // a host on which other containers start is only slow
-			failedBefore, delay = false, canaryPause
+			failedBefore = false
+			delay = canaryPause
 			c.failure.Store(nil)
 		default:
 			if failedBefore || errors.Is(err, errCanaryHung) {
@@ -121,10 +135,22 @@ func testStart(ctx context.Context, x *Executor) error {
 	}()
 	limited, cancel := context.WithTimeoutCause(ctx, canaryTimeout, errCanaryHung)
 	defer cancel()
-	// The steps run in this order. After an error, the later ones fail or are undone.
-	err := cmp.Or(x.deleteContainer(limited, canaryID), x.snapshot(limited, canaryID, "", nil), createPause(limited, x, canaryID, &clusterpb.Task{}))
-	if _, errRun := x.run(limited, canaryID); cmp.Or(err, errRun) != nil {
-		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(cmp.Or(err, errRun))))
+	if err := startCanary(limited, x); err != nil {
+		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(err)))
 	}
 	return nil
+}
+
+func startCanary(ctx context.Context, x *Executor) error {
+	if err := x.deleteContainer(ctx, canaryID); err != nil {
+		return err
+	}
+	if err := x.snapshot(ctx, canaryID, "", nil); err != nil {
+		return err
+	}
+	if err := createPause(ctx, x, canaryID, &clusterpb.Task{}); err != nil {
+		return err
+	}
+	_, err := x.run(ctx, canaryID)
+	return err
 }

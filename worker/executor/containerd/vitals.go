@@ -4,162 +4,129 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
+	taskpb "github.com/containerd/containerd/api/types/task"
 
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/host/cgroup"
+	"github.com/muster/muster/internal/host/stall"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// A round examines vitalsBatch containers in turn, and the suspects. It reads at most maxProcesses processes of each.
-// A process or a file system is reported after stallTime without progress.
-const vitalsBatch, maxProcesses, stallTime = 4, 4, 15 * time.Second
+const (
+	// A round examines vitalsBatch containers in turn, and the suspects.
+	vitalsBatch = 4
+	// maxProcesses limits the processes that are examined in one container.
+	maxProcesses = 4
+)
 
-// vitals is the state of one container. mounts is nil until its spec has been read.
+// vitals is the state of the checks of one container.
 type vitals struct {
-	round     int
-	isSuspect bool
-	stalls    Stalls
-	mounts    []*mountProbe
+	id     string
+	round  int // of the last examination
+	stalls stall.Watch
+	limits limitWatch
+	mounts []*mountProbe // nil until the spec has been read
+	frozen finding.Episode
+	// snapshotTime is how long volume snapshots had frozen the container at the last examination.
+	snapshotTime time.Duration
 }
 
-// WatchVitals returns a check for running containers whose processes, shims or mounts have stopped working.
+// WatchVitals returns a check for running containers that are stuck, are at a limit, or have a failing mount.
 func WatchVitals(x *Executor, describe func(ctx context.Context, id string) string) func(context.Context) error {
-	known, round := make(map[string]*vitals), 0
-	return func(ctx context.Context) (err error) {
-		old, root := known, filepath.Dir(string(cgroup.FreezerOf(x.host.cgroups, "", x.host.Unified)))
-		known, round = make(map[string]*vitals), round+1
+	var known map[string]*vitals
+	round := 0
+	return func(ctx context.Context) error {
+		round++
+		root := filepath.Dir(string(cgroup.FreezerOf(x.host.cgroups, "", x.host.Unified)))
+		current := make(map[string]*vitals)
 		for _, id := range cgroup.Parent(x.cfg.CgroupParent).IDs(root) {
-			known[id] = cmp.Or(old[id], &vitals{})
+			current[id] = cmp.Or(known[id], &vitals{id: id})
 		}
-		due := slices.SortedFunc(maps.Keys(known), func(a, b string) int { return known[a].round - known[b].round })
-		for _, id := range slices.Sorted(maps.Keys(known)) { // a new order of the findings would be a raft write
-			if c := known[id]; c.isSuspect || slices.Contains(due[:min(len(due), vitalsBatch)], id) {
+		known = current
+		for i, c := range slices.SortedFunc(maps.Values(known), func(a, b *vitals) int { return a.round - b.round }) {
+			if i < vitalsBatch || c.isSuspect() {
 				c.round = round
-				if cause, text := c.examine(x.inNamespace(ctx), x, id); text != "" {
-					err = errors.Join(err, &finding.Error{Cause: cause, Key: id, Text: describe(ctx, id) + ": " + text})
-				}
 			}
 		}
-		return err
+		var errs []error
+		for _, id := range slices.Sorted(maps.Keys(known)) { // a new order of the findings would be a raft write
+			if known[id].round != round {
+				continue
+			}
+			if cause, text := known[id].examine(x.inNamespace(ctx), x); text != "" {
+				errs = append(errs, &finding.Error{Cause: cause, Key: id, Text: describe(ctx, id) + ": " + text})
+			}
+		}
+		return errors.Join(errs...)
 	}
 }
 
-func (c *vitals) examine(ctx context.Context, x *Executor, id string) (cause whypb.Cause, text string) {
-	var pids []string
-	// A container that is paused, or frozen for a snapshot, is not stuck.
-	if f := string(x.freezer(id)); slices.Contains([]string{"0\n", "THAWED\n"}, readFile(f)) {
-		pids = strings.Fields(readFile(filepath.Join(filepath.Dir(f), "cgroup.procs")))
+func (c *vitals) isSuspect() bool {
+	return c.stalls.HasSuspects() || c.frozen.IsOpen() || c.limits.isSuspect() || slices.ContainsFunc(c.mounts, (*mountProbe).isSuspect)
+}
+
+// examine returns the container's most specific symptom. The text is empty if there is none.
+func (c *vitals) examine(ctx context.Context, x *Executor) (cause whypb.Cause, text string) {
+	freezer := string(x.freezer(c.id))
+	pids := firstProcesses(filepath.Dir(freezer))
+	if len(pids) == 0 {
+		*c = vitals{id: c.id, round: c.round}
+		return cause, ""
 	}
-	cause, text = whypb.Cause_CAUSE_PROCESS_STUCK, c.stalls.Check(pids[:min(len(pids), maxProcesses)]...)
-	c.isSuspect = len(c.stalls) > 0
-	dir := filepath.Join(x.host.cgroups, map[bool]string{false: "pids"}[x.host.Unified], x.cgroup(id))
-	if limit := readFile(dir + "/pids.max"); len(pids) > 0 && limit != "" && limit != "max\n" && limit == readFile(dir+"/pids.current") {
-		cause, text, c.isSuspect = whypb.Cause_CAUSE_PID_PRESSURE, "it has reached its limit of "+strings.TrimSpace(limit)+" processes", true
+	isThawed := slices.Contains([]string{"0\n", "THAWED\n"}, readFile(freezer))
+	if c.frozen.Observe(!isThawed && !c.isFrozenOnPurpose(ctx, x), stall.Timeout, 0) {
+		return whypb.Cause_CAUSE_PROCESS_STUCK, "its cgroup is frozen, although it was not paused: " + freezer
+	}
+	if !isThawed {
+		c.stalls = stall.Watch{} // frozen processes look blocked
+		return cause, ""
+	}
+	if stalled := c.stalls.Check(pids...); stalled != "" {
+		cause, text = whypb.Cause_CAUSE_PROCESS_STUCK, stalled
+	}
+	if reached := c.limits.check(readUsage(x.host, x.cgroup(c.id), pids)); reached != "" {
+		cause, text = whypb.Cause_CAUSE_LIMIT_REACHED, reached
 	}
 	if c.mounts == nil {
-		c.mounts = writableMounts(ctx, x, id)
+		c.mounts = writableMounts(ctx, x, c.id)
 	}
 	for _, m := range c.mounts {
-		if m.check(); m.failure != "" {
-			cause, text = whypb.Cause_CAUSE_MOUNT_FAILING, "the mounted path "+m.path+" "+m.failure
+		m.check(pids[0])
+		switch {
+		case m.failure == "":
+		case m.isTmpfs:
+			cause, text = whypb.Cause_CAUSE_LIMIT_REACHED, "the tmpfs "+strconv.Quote(m.path)+" "+m.failure
+		default:
+			return whypb.Cause_CAUSE_MOUNT_FAILING, "the mounted path " + m.path + " " + m.failure
 		}
-		c.isSuspect = c.isSuspect || m.failure != "" || m.pending != nil
 	}
 	return cause, text
 }
 
-// Stalls records since when processes have been stopped by a signal, or blocked in the kernel. A process that only waits
-// for a CPU is neither. The keys include the counts of context switches, so any progress starts a new entry.
-type Stalls map[string]time.Time
-
-// Check describes a stuck process among pids and their shims, or returns "".
-func (s *Stalls) Check(pids ...string) (stuck string) {
-	old := *s
-	*s = make(Stalls)
-	for i := 0; i < len(pids); i++ {
-		status := readFile("/proc/" + pids[i] + "/status")
-		field := func(name string) string {
-			_, rest, _ := strings.Cut("\n"+status, "\n"+name+":\t")
-			value, _, _ := strings.Cut(rest, "\n")
-			return value
-		}
-		isMain := strings.HasPrefix(readFile("/proc/"+field("PPid")+"/comm"), "containerd-shim")
-		if isMain {
-			pids = append(slices.Clip(pids), field("PPid"))
-		}
-		mayBeJob := !isMain && strings.Contains(field("NSpid"), "\t") && len(pids) > 1 // that a shell has suspended
-		if state := field("State"); state == "D (disk sleep)" || state == "T (stopped)" && !mayBeJob {
-			key := pids[i] + " " + field("voluntary_ctxt_switches") + " " + field("nonvoluntary_ctxt_switches")
-			if (*s)[key] = cmp.Or(old[key], time.Now()); time.Since((*s)[key]) >= stallTime {
-				stuck = fmt.Sprintf("process %s (%+q) remains in the state %s", pids[i], field("Name"), state)
-			}
-		}
+// isFrozenOnPurpose reports whether the container may be paused, or frozen for a volume snapshot.
+func (c *vitals) isFrozenOnPurpose(ctx context.Context, x *Executor) bool {
+	before := c.snapshotTime
+	c.snapshotTime = x.FrozenFor(c.id)
+	if c.snapshotTime != before {
+		return true
 	}
-	return stuck
+	p, err := x.process(ctx, c.id) // the shim reports only the pauses that were requested through it
+	return err != nil || p.GetStatus() != taskpb.Status_RUNNING
 }
 
-// writableMounts returns the sources of a container's writable bind mounts, or nil if its spec cannot be read.
-func writableMounts(ctx context.Context, x *Executor, id string) []*mountProbe {
-	s, err := storedSpec(ctx, x, id)
-	if err != nil {
-		return nil
-	}
-	mounts := []*mountProbe{}
-	for _, m := range s.Mounts {
-		if m.Type == "bind" && !slices.Contains(m.Options, "ro") && !strings.HasPrefix(m.Source, x.cfg.RunDir+"/") {
-			mounts = append(mounts, &mountProbe{path: m.Source, stateDir: x.cfg.StateDir})
+// firstProcesses returns at most maxProcesses processes of the cgroup in dir.
+func firstProcesses(dir string) (pids []int) {
+	for field := range strings.FieldsSeq(readFile(filepath.Join(dir, "cgroup.procs"))) {
+		if pid, err := strconv.Atoi(field); err == nil && len(pids) < maxProcesses {
+			pids = append(pids, pid)
 		}
 	}
-	return mounts
-}
-
-// mountProbe watches the file system of a path, unless it is that of the state directory, which has its own checks.
-type mountProbe struct {
-	path, stateDir, failure string
-	pending                 chan string // the result of a probe that has not returned
-	since                   time.Time
-	wasWritable             bool // only the probe uses it
-}
-
-// check updates the failure. It does not wait for a file system that hangs.
-func (m *mountProbe) check() {
-	if m.pending == nil {
-		m.pending, m.since = make(chan string, 1), time.Now()
-		go func(done chan<- string) { done <- m.probe() }(m.pending)
-	}
-	select {
-	case m.failure = <-m.pending:
-		m.pending = nil
-	case <-time.After(100 * time.Millisecond):
-		if time.Since(m.since) >= stallTime {
-			m.failure = "does not respond"
-		}
-	}
-}
-
-func (m *mountProbe) probe() (failure string) {
-	var fs unix.Statfs_t
-	switch err := unix.Statfs(m.path, &fs); {
-	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EINTR): // the container may still have access
-	case err != nil:
-		failure = "is not accessible: " + err.Error()
-	case fs.Flags&unix.ST_RDONLY != 0 && m.wasWritable:
-		failure = "has become read-only"
-	case fs.Flags&unix.ST_RDONLY == 0 && fs.Blocks > 0 && fs.Bavail == 0:
-		failure = "is full"
-	}
-	m.wasWritable = m.wasWritable || fs.Blocks > 0 && fs.Flags&unix.ST_RDONLY == 0
-	var own, other unix.Stat_t
-	if failure != "" && unix.Stat(m.path, &own) == nil && unix.Stat(m.stateDir, &other) == nil && own.Dev == other.Dev {
-		return ""
-	}
-	return failure
+	return pids
 }

@@ -1,0 +1,105 @@
+package containerd
+
+import (
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/host/cgroup"
+	"github.com/muster/muster/internal/host/stall"
+)
+
+const (
+	// oomGap is the longest time between two OOM kills that count as repeated.
+	oomGap = 30 * time.Second
+	// thrashRate is the number of major page faults per second from which a container at its memory limit thrashes.
+	thrashRate = 200
+)
+
+// limitUsage is a container's use of its limits. The counters only grow.
+type limitUsage struct {
+	at                       time.Time
+	isAtPIDLimit, lacksFiles bool
+	failedForks, oomKills    int64
+	memoryLimitHits, pageIns int64
+}
+
+// readUsage reads a container's cgroup, and the open files of some of its processes.
+func readUsage(h host, group string, pids []int) limitUsage {
+	read := func(file string) string {
+		controller, _, _ := strings.Cut(file, ".")
+		if h.Unified {
+			controller = ""
+		}
+		return readFile(filepath.Join(h.cgroups, controller, group, file))
+	}
+	number := func(file string) int64 {
+		n, _ := strconv.ParseInt(strings.TrimSpace(read(file)), 10, 64) // 0 for "max", and without the controller
+		return n
+	}
+	u := limitUsage{at: time.Now(), pageIns: cgroup.Field(read("memory.stat"), "pgmajfault")}
+	if limit := number("pids.max"); limit > 0 {
+		u.isAtPIDLimit = number("pids.current") >= limit
+		u.failedForks = cgroup.Field(read("pids.events"), "max")
+	}
+	if h.Unified {
+		events := read("memory.events")
+		u.oomKills = cgroup.Field(events, "oom_kill")
+		u.memoryLimitHits = cgroup.Field(events, "max")
+	} else {
+		u.oomKills = cgroup.Field(read("memory.oom_control"), "oom_kill")
+		u.memoryLimitHits = number("memory.failcnt") + number("memory.memsw.failcnt")
+	}
+	for _, pid := range pids {
+		u.lacksFiles = u.lacksFiles || isAtFileLimit(pid)
+	}
+	return u
+}
+
+func isAtFileLimit(pid int) bool {
+	p, err := procfs.NewProc(pid)
+	if err != nil {
+		return false
+	}
+	limits, _ := p.Limits()
+	open, _ := p.FileDescriptorsLen()
+	isSandboxed := limits.OpenFiles <= 3 // such a process has given up opening files
+	return !isSandboxed && uint64(open) >= limits.OpenFiles
+}
+
+// limitWatch detects a container that stays at one of its limits.
+type limitWatch struct {
+	last                        limitUsage
+	pids, files, oom, thrashing finding.Episode
+}
+
+func (w *limitWatch) isSuspect() bool {
+	return w.pids.IsOpen() || w.files.IsOpen() || w.oom.IsOpen() || w.thrashing.IsOpen()
+}
+
+// check describes a limit that the container keeps reaching, or returns "".
+func (w *limitWatch) check(now limitUsage) (text string) {
+	last := w.last
+	if last.at.IsZero() {
+		last = now
+	}
+	w.last = now
+	pagesHeavily := float64(now.pageIns-last.pageIns) > thrashRate*now.at.Sub(last.at).Seconds()
+	if w.thrashing.Observe(pagesHeavily && now.memoryLimitHits > last.memoryLimitHits, stall.Timeout, 0) {
+		text = "it stays at its memory limit, and keeps reading pages from disk"
+	}
+	if w.oom.Observe(now.oomKills > last.oomKills, stall.Timeout, oomGap) {
+		text = "the kernel keeps killing its processes for lack of memory"
+	}
+	if w.files.Observe(now.lacksFiles, stall.Timeout, 0) {
+		text = "a process stays at its limit of open files"
+	}
+	if w.pids.Observe(now.isAtPIDLimit || now.failedForks > last.failedForks, stall.Timeout, 0) {
+		text = "it stays at its limit of processes and threads"
+	}
+	return text
+}

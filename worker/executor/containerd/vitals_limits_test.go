@@ -1,0 +1,41 @@
+package containerd
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOnlyASustainedLimitIsReported(t *testing.T) {
+	for name, tt := range map[string]struct {
+		use  func(round int64) limitUsage
+		want string
+	}{
+		"a burst of processes": {func(i int64) limitUsage { return limitUsage{isAtPIDLimit: i == 3} }, ""},
+		"failing forks":        {func(i int64) limitUsage { return limitUsage{failedForks: i} }, "processes and threads"},
+		"no descriptors":       {func(int64) limitUsage { return limitUsage{lacksFiles: true} }, "open files"},
+		"earlier kills":        {func(int64) limitUsage { return limitUsage{oomKills: 5} }, ""},
+		"repeated kills":       {func(i int64) limitUsage { return limitUsage{oomKills: (i + 1) / 2} }, "killing"},
+		"a full page cache":    {func(i int64) limitUsage { return limitUsage{memoryLimitHits: i, pageIns: i} }, ""},
+		"thrashing":            {func(i int64) limitUsage { return limitUsage{memoryLimitHits: i, pageIns: 9000 * i} }, "memory limit"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var w limitWatch
+			var got string
+			for i := range int64(4) {
+				use := tt.use(i)
+				use.at = time.Now()
+				got = w.check(use)
+				time.Sleep(10 * time.Second)
+			}
+			if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
+				t.Errorf("%s: got %q", name, got)
+			}
+			time.Sleep(oomGap)
+			if got := w.check(limitUsage{at: time.Now()}); got != "" || w.isSuspect() {
+				t.Errorf("%s: after the recovery: %q", name, got)
+			}
+		})
+	}
+}

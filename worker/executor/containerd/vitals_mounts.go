@@ -1,0 +1,115 @@
+package containerd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/internal/host/stall"
+)
+
+// mountProbe watches the file system of one mount of a container.
+type mountProbe struct {
+	// path is the source of a bind mount, or the target of a tmpfs.
+	path    string
+	isTmpfs bool
+	// stateDir has its own checks, so the failures of its file system are ignored.
+	stateDir string
+
+	failure     string
+	pending     chan string // the result of a probe that has not returned
+	since       time.Time   // the start of that probe
+	wasWritable bool        // only the probe uses it
+}
+
+// writableMounts returns the probes of a container's writable mounts, or nil if its spec cannot be read.
+func writableMounts(ctx context.Context, x *Executor, id string) []*mountProbe {
+	s, err := storedSpec(ctx, x, id)
+	if err != nil {
+		return nil
+	}
+	mounts := []*mountProbe{}
+	for _, m := range s.Mounts {
+		switch {
+		case slices.Contains(m.Options, "ro"):
+		case m.Type == "tmpfs" && m.Destination != "/dev":
+			mounts = append(mounts, &mountProbe{path: m.Destination, isTmpfs: true})
+		case m.Type == "bind" && !strings.HasPrefix(m.Source, x.cfg.RunDir+"/"):
+			mounts = append(mounts, &mountProbe{path: m.Source, stateDir: x.cfg.StateDir})
+		}
+	}
+	return mounts
+}
+
+func (m *mountProbe) isSuspect() bool { return m.failure != "" || m.pending != nil }
+
+// check updates the failure. It does not wait for a file system that hangs. pid is a process of the container.
+func (m *mountProbe) check(pid int) {
+	if m.pending == nil {
+		done := make(chan string, 1)
+		m.pending = done
+		m.since = time.Now()
+		go func() {
+			if m.isTmpfs {
+				done <- m.probeTmpfs(pid)
+			} else {
+				done <- m.probeBind()
+			}
+		}()
+	}
+	select {
+	case m.failure = <-m.pending:
+		m.pending = nil
+	case <-time.After(100 * time.Millisecond):
+		if time.Since(m.since) >= stall.Timeout {
+			m.failure = "does not respond"
+		}
+	}
+}
+
+func (m *mountProbe) probeTmpfs(pid int) (failure string) {
+	var fs unix.Statfs_t
+	if unix.Statfs(fmt.Sprintf("/proc/%d/root/%s", pid, m.path), &fs) != nil || fs.Type != unix.TMPFS_MAGIC {
+		return ""
+	}
+	return describeExhaustion(&fs)
+}
+
+func (m *mountProbe) probeBind() (failure string) {
+	var fs unix.Statfs_t
+	switch err := unix.Statfs(m.path, &fs); {
+	case errors.Is(err, unix.EACCES), errors.Is(err, unix.EINTR): // the container may still have access
+	case err != nil:
+		failure = "is not accessible: " + err.Error()
+	case fs.Flags&unix.ST_RDONLY == 0:
+		m.wasWritable = m.wasWritable || fs.Blocks > 0
+		failure = describeExhaustion(&fs)
+	case m.wasWritable:
+		failure = "has become read-only"
+	}
+	if failure != "" && onSameDevice(m.path, m.stateDir) {
+		return ""
+	}
+	return failure
+}
+
+// describeExhaustion returns "" if a file system has free blocks and inodes, or does not count them.
+func describeExhaustion(fs *unix.Statfs_t) string {
+	switch {
+	case fs.Blocks > 0 && fs.Bavail == 0:
+		return "is full"
+	case fs.Files > 0 && fs.Ffree == 0 && fs.Type != unix.FUSE_SUPER_MAGIC: // some FUSE servers report only the used inodes
+		return "has no free inodes"
+	}
+	return ""
+}
+
+func onSameDevice(path, other string) bool {
+	var a, b unix.Stat_t
+	return unix.Stat(path, &a) == nil && unix.Stat(other, &b) == nil && a.Dev == b.Dev
+}

@@ -25,7 +25,6 @@ func (r *runtime) symptomChecks() []trouble.Check {
 		warning("logger", watchChild(&r.logger, func() bool { return false }), whypb.Cause_CAUSE_PROCESS_STUCK),
 		warning("resolver", watchChild(&r.resolver, r.member.Load), whypb.Cause_CAUSE_PROCESS_STUCK),
 		warning("logs", watchLogLoss(lostLines, r.explainsLogLoss), whypb.Cause_CAUSE_LOG_DELIVERY_FAILED),
-		warning("lookups", r.names.WatchClients(), whypb.Cause_CAUSE_LOOKUP_FAILED),
 		warning("name servers", r.checkLookups, whypb.Cause_CAUSE_LOOKUP_FAILED),
 	}
 }

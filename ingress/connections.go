@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"context"
-	"fmt"
 
 	"golang.org/x/sys/unix"
 
@@ -19,7 +18,7 @@ type ProbeTarget = probe.Endpoint
 
 // Connections probes a few local tasks, and returns a [Finding] if some accept no connections. A task without a listener
 // reports that in its own status. Calls must not overlap.
-func (m *Monitor) Connections(ctx context.Context) error {
+func (m *Monitor) Connections(ctx context.Context, describe func(ctx context.Context, taskID string) string) error {
 	w := m.plane.want.Load()
 	if w == nil {
 		return nil
@@ -30,7 +29,7 @@ func (m *Monitor) Connections(ctx context.Context) error {
 		if len(addrs) == 0 || !addrs[0].Is4() {
 			continue
 		}
-		target := ProbeTarget{Name: fmt.Sprintf("%s (%s)", t.ID, addrs[0]), Netns: m.plane.cfg.netns(t.ID), Addr: addrs[0]}
+		target := ProbeTarget{Name: t.ID, Netns: m.plane.cfg.netns(t.ID), Addr: addrs[0]}
 		for _, l := range t.Ports {
 			if l.Protocol == unix.IPPROTO_TCP {
 				target.Ports = append(target.Ports, l.Port)
@@ -39,11 +38,18 @@ func (m *Monitor) Connections(ctx context.Context) error {
 		}
 		targets = append(targets, target)
 	}
+	list := func(ids []string) string {
+		var names []string
+		for _, id := range ids {
+			names = append(names, describe(ctx, id))
+		}
+		return text.List(names, 3)
+	}
 	switch found := m.endpoints.Check(ctx, m.plane.cfg.Netns, targets); {
 	case len(found.Unresponsive) > 0:
-		return &Finding{Text: "tasks do not respond to connection attempts from their own node, for an unknown reason: " + text.List(found.Unresponsive, 3)}
+		return &Finding{Text: "tasks do not respond to connection attempts from their own node, for an unknown reason: " + list(found.Unresponsive)}
 	case len(found.Stalled) > 0:
-		return &Finding{Text: "tasks do not accept the connections that wait in their queues: " + text.List(found.Stalled, 3)}
+		return &Finding{Text: "tasks do not accept the connections that wait in their queues: " + list(found.Stalled)}
 	}
 	return nil
 }

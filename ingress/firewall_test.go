@@ -260,9 +260,18 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 		"prerouting priority -250; tcp dport 8001 drop":                          "8001/tcp",
 		"forward priority 0; meta l4proto udp ct original proto-dst 8002 reject": "8002/udp",
 		`forward priority 0; oifname "uplink" ct state new drop`:                 "external hosts",
+		"prerouting priority -300; tcp dport 8001 notrack":                       "8001/tcp",
+		"prerouting priority -300; tcp dport 443 notrack":                        "external hosts",
+		"prerouting priority -100; tcp dport 8001 redirect to :9":                "8001/tcp",
+		"prerouting priority -110; tcp dport 8001 dnat ip to 198.51.100.7":       "8001/tcp",
+		"prerouting priority -100; tcp dport 25 redirect to :9":                  "",
 		"forward priority 0; tcp dport 25 drop":                                  "",
 	} {
-		l.in(n.netns, "nft", "table inet new { chain c { type filter hook "+rule+"; }; }")
+		kind := "filter"
+		if strings.Contains(rule, " to ") {
+			kind = "nat"
+		}
+		l.in(n.netns, "nft", "table inet new { chain c { type "+kind+" hook "+rule+"; }; }")
 		expect(rule, ports)
 		l.in(n.netns, "nft", "delete table inet new")
 		expect("after "+rule, "")

@@ -46,6 +46,8 @@ type Chain struct {
 	Manager Manager
 	// hasDocker is set for the FORWARD chain of a table with Docker's chains, whichever program manages it.
 	hasDocker bool
+	// IsNAT is set for a chain that translates addresses. It can divert packets, but is not suspected of dropping them.
+	IsNAT bool
 }
 
 // Ruleset is a snapshot of the third-party firewalls.

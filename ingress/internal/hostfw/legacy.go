@@ -39,7 +39,7 @@ type legacyFamily struct {
 // readLegacy returns the chains of iptables-legacy, and writes the rules of their tables to digest. It reads only
 // loaded tables, because requesting any other table would make the kernel load that table.
 func readLegacy(hooks []Hook, digest io.Writer) (found []Chain, err error) {
-	priorities := map[string]int32{"raw": -300, "mangle": -150, "filter": 0, "security": 50}
+	priorities := map[string]int32{"raw": -300, "mangle": -150, "nat": -100, "filter": 0, "security": 50}
 	for _, f := range []legacyFamily{
 		{nftables.TableFamilyIPv4, "ip_tables_names", unix.AF_INET, unix.IPPROTO_IP, 88, 90, 96},
 		{nftables.TableFamilyIPv6, "ip6_tables_names", unix.AF_INET6, unix.IPPROTO_IPV6, 140, 142, 152},
@@ -54,7 +54,7 @@ func readLegacy(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 			if err != nil {
 				return nil, fmt.Errorf("read table %s of iptables-legacy: %w", table, err)
 			}
-			if chains := f.chains(Chain{Family: f.family, Table: table, Legacy: true, Priority: priority}, hooks, info, entries); len(chains) > 0 {
+			if chains := f.chains(Chain{Family: f.family, Table: table, Legacy: true, IsNAT: table == "nat", Priority: priority}, hooks, info, entries); len(chains) > 0 {
 				found = append(found, chains...)
 				_, _ = digest.Write(entries)
 			}

@@ -24,7 +24,7 @@ func readNftables(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 	}
 	rules := make(map[nftables.Table]map[string]int) // rule counts by table and chain
 	for _, nc := range all {
-		if !isForeignFilter(nc) || !slices.Contains(hooks, Hook(*nc.Hooknum)) {
+		if !isForeignBaseChain(nc) || !slices.Contains(hooks, Hook(*nc.Hooknum)) {
 			continue
 		}
 		if rules[*nc.Table] == nil {
@@ -34,6 +34,7 @@ func readNftables(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 			digestDeviceSets(conn, nc.Table, digest)
 		}
 		c := Chain{Family: nc.Table.Family, Table: nc.Table.Name, Name: nc.Name, Hook: Hook(*nc.Hooknum), Priority: int32(*nc.Priority)}
+		c.IsNAT = nc.Type == nftables.ChainTypeNAT
 		c.identify(func(name string) bool {
 			return slices.ContainsFunc(all, func(other *nftables.Chain) bool { return *other.Table == *nc.Table && other.Name == name })
 		})
@@ -44,10 +45,10 @@ func readNftables(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 	return found, markDroppers(found)
 }
 
-func isForeignFilter(c *nftables.Chain) bool {
+func isForeignBaseChain(c *nftables.Chain) bool {
 	families := []nftables.TableFamily{nftables.TableFamilyIPv4, nftables.TableFamilyIPv6, nftables.TableFamilyINet}
 	isOurs := c.Table.Name == ruleset.Mesh || strings.HasPrefix(c.Table.Name, ruleset.Mesh+"_")
-	return !isOurs && c.Hooknum != nil && c.Priority != nil && c.Type == nftables.ChainTypeFilter && slices.Contains(families, c.Table.Family)
+	return !isOurs && c.Hooknum != nil && c.Priority != nil && slices.Contains(families, c.Table.Family)
 }
 
 // markDroppers sets Drops. Each query lists all chains, so markDroppers makes only one query per hook.

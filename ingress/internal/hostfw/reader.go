@@ -30,7 +30,7 @@ type snapshot struct {
 	taken      time.Time
 }
 
-// Read lists the third-party filter chains at the given hooks, omitting chains that have neither a rule nor a drop
+// Read lists the third-party chains at the given hooks, omitting chains that have neither a rule nor a drop
 // policy.
 func (r *Reader) Read(hooks ...Hook) (rules Ruleset, err error) {
 	digest := sha256.New()

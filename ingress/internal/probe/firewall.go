@@ -94,8 +94,14 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 		return f.result
 	}
 	general := slices.DeleteFunc(slices.Clone(losses), func(l loss) bool { return l.service != nil })
-	if f.result, f.delay = describeLosses(general, append(TaskDevices(), BridgeDevices(bridges)...)), 0; f.result == nil {
+	if f.result = describeLosses(general, append(TaskDevices(), BridgeDevices(bridges)...)); f.result == nil {
 		f.result = f.closed.describe(losses)
+	}
+	if slices.ContainsFunc(losses, loss.isUnexplained) { // its cause, such as a route, may end without a change of the rules
+		f.delay = wait.Double(f.delay, time.Second, time.Minute)
+		f.retryAt = time.Now().Add(f.delay)
+	} else {
+		f.delay = 0
 	}
 	if after, _ := f.reader.Read(hostfw.Prerouting, hostfw.Forward); after.Digest != rules.Digest {
 		f.subject = "" // probe again next time: the ruleset may have been only partly loaded during this probe

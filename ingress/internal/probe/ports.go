@@ -2,12 +2,18 @@ package probe
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
+	"maps"
 	"net/netip"
+	"slices"
 	"syscall"
+
+	"github.com/google/nftables/expr"
 
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/hostfw"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -16,22 +22,56 @@ type service struct {
 	protocol byte
 	called   netip.AddrPort
 	target   uint16
+	// endpoints are the addresses to which the port leads. It is empty for outbound traffic.
+	endpoints []netip.Addr
 }
 
 // portPaths returns an IPv4 path with the real addresses and ports of each published port, and one to the outside. The
-// probe translates the packets itself and drops them, so they reach no load balancer, task or other host.
+// packets are dropped before they leave, so they reach no task or other host. The node's real rules translate them,
+// unless the port admits only some clients.
 func portPaths(w *desired.Want) (paths []path) {
-	const maxPortPaths = 64
+	const maxPortPaths, maxEndpoints = 64, 64 // a rule has at most 128 expressions
 	r, node := taskRig(), w.Self.Underlay.Unmap()
 	for _, p := range w.Ports[:min(len(w.Ports), maxPortPaths)] {
 		if node.Is4() && len(p.Endpoints) > 0 && p.Endpoints[0].Addr4.IsValid() && !p.At.IsValid() && !desired.IsOwnPort(w, p) {
 			e := p.Endpoints[0].Addr4
-			s := &service{p.Protocol, netip.AddrPortFrom(node, p.Published), e.Port()}
-			paths = append(paths, path{desired.KeyOf(p).String(), r.fromOutside(), r.addr(client, false), e.Addr(), true, s})
+			s := &service{p.Protocol, netip.AddrPortFrom(node, p.Published), e.Port(), nil}
+			for _, endpoint := range p.Endpoints[:min(len(p.Endpoints), maxEndpoints)] {
+				if endpoint.Addr4.IsValid() {
+					s.endpoints = append(s.endpoints, endpoint.Addr4.Addr())
+				}
+			}
+			paths = append(paths, path{desired.KeyOf(p).String(), r.fromOutside(), r.addr(client, false), e.Addr(), len(p.Allow) > 0, s})
 		}
 	}
 	outside := netip.MustParseAddrPort("198.51.100.1:443") // a documentation address, which takes the default route
 	return append(paths, path{"external hosts", r.fromInside(), r.addr(container, false), outside.Addr(), false, &service{protocol: syscall.IPPROTO_TCP, called: outside}})
+}
+
+// strayMatch matches a forwarded packet of the service that would not work: an outbound packet that cannot be
+// masqueraded because it is untracked, or an inbound packet that leaves for neither the cluster nor an endpoint.
+func (s *service) strayMatch() (match []expr.Any) {
+	if len(s.endpoints) == 0 {
+		untracked := binary.NativeEndian.AppendUint32(nil, expr.CtStateBitUNTRACKED)
+		return []expr.Any{&expr.Ct{Key: expr.CtKeySTATE, Register: 1}, &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: untracked}}
+	}
+	match = append(match, &expr.Meta{Key: expr.MetaKeyOIFNAME, Register: 1})
+	for _, prefix := range []string{reserved.TaskLinkPrefix, reserved.Overlay, reserved.EncryptedOverlay} {
+		match = append(match, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: []byte(prefix)})
+	}
+	match = append(match, &expr.Payload{DestRegister: 1, Base: expr.PayloadBaseNetworkHeader, Offset: 16, Len: 4})
+	for _, a := range s.endpoints {
+		match = append(match, &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: a.AsSlice()})
+	}
+	return match
+}
+
+// isMisdelivered reports whether the packet of a service went astray. An outbound packet may simply have no route.
+func (p testPacket) isMisdelivered(passed map[checkpoint][]uint16) bool {
+	if p.service == nil || slices.Contains(passed[exit()], p.port) {
+		return false
+	}
+	return len(p.service.endpoints) > 0 || slices.Contains(passed[stray()], p.port)
 }
 
 // closedPorts distinguishes ports that a change of the firewall has closed from ports that were closed from the start.
@@ -52,16 +92,25 @@ func (c *closedPorts) observe(rules hostfw.Ruleset) {
 // describe returns a [*Finding] for the losses of port paths, or nil.
 func (c *closedPorts) describe(losses []loss) error {
 	var ports, places []string
+	maps.DeleteFunc(c.isIntended, func(name string, _ bool) bool {
+		return !slices.ContainsFunc(losses, func(l loss) bool { return l.name == name })
+	})
 	for _, l := range losses {
 		if _, known := c.isIntended[l.name]; !known {
 			c.isIntended[l.name] = !c.hasChanged
 		}
-		if !c.isIntended[l.name] {
-			ports, places = append(ports, l.name), append(places, fmt.Sprintf("%s %v", l.name, l.chains))
+		if c.isIntended[l.name] {
+			continue
+		}
+		ports = append(ports, l.name)
+		if l.isUnexplained() {
+			places = append(places, l.name+" (not translated, or delivered elsewhere)")
+		} else {
+			places = append(places, fmt.Sprintf("%s %v", l.name, l.chains))
 		}
 	}
 	if c.hasChanged = false; len(ports) == 0 {
 		return nil
 	}
-	return &Finding{Fault: PortDropped, Ports: ports, Text: "changed rules drop test connections to " + text.List(places, 3) + "; if that is intended, restart the daemon"}
+	return &Finding{Fault: PortDropped, Ports: ports, Text: "since the host's rules changed, test connections fail to " + text.List(places, 3) + "; if that is intended, restart the daemon"}
 }

@@ -42,6 +42,8 @@ type loss struct {
 	chains []hostfw.Chain
 }
 
+func (l loss) isUnexplained() bool { return len(l.chains) == 0 }
+
 // checkpoint is a position in netfilter at which passing test packets are recorded.
 type checkpoint struct {
 	hook     hostfw.Hook
@@ -49,14 +51,20 @@ type checkpoint struct {
 }
 
 // exit is the checkpoint after all forwarding decisions. It drops the test packets, so that none leaves the node.
-func exit() checkpoint { return checkpoint{unix.NF_INET_POST_ROUTING, math.MinInt32} }
+func exit() checkpoint { return checkpoint{unix.NF_INET_POST_ROUTING, math.MinInt32 + 1} }
+
+// stray is the checkpoint just before exit. It records and drops only the packets that match [service.strayMatch].
+func stray() checkpoint { return checkpoint{unix.NF_INET_POST_ROUTING, math.MinInt32} }
+
+// local drops the test packets that were redirected to the host, before they create a conntrack entry.
+func local() checkpoint { return checkpoint{unix.NF_INET_LOCAL_IN, math.MinInt32} }
 
 func around(c hostfw.Chain) (before, after checkpoint) {
 	return checkpoint{c.Hook, max(c.Priority, math.MinInt32+1) - 1}, checkpoint{c.Hook, min(c.Priority, math.MaxInt32-1) + 1}
 }
 
 // trace sends a TCP and a UDP packet along each path, and returns the packets that are dropped by one of the chains. A
-// packet that is lost elsewhere proves nothing about the firewalls.
+// packet that is lost elsewhere proves nothing about the firewalls, and is returned only if it belongs to a service.
 func (r rig) trace(k *kernel.Handle, paths []path, chains []hostfw.Chain) (losses []loss, err error) {
 	defer func() { err = errors.Join(err, k.DeleteLink(r.inner)) }()
 	if err := r.plug(k, slices.ContainsFunc(paths, func(p path) bool { return p.from.Is6() })); err != nil {
@@ -91,12 +99,12 @@ func attribute(packets []testPacket, chains []hostfw.Chain, passed map[checkpoin
 	for _, p := range packets {
 		suspects := slices.DeleteFunc(slices.Clone(chains), func(c hostfw.Chain) bool {
 			before, after := around(c)
-			return !slices.Contains(passed[before], p.port) || slices.Contains(passed[after], p.port)
+			return c.IsNAT || !slices.Contains(passed[before], p.port) || slices.Contains(passed[after], p.port)
 		})
 		if slices.ContainsFunc(suspects, func(c hostfw.Chain) bool { return c.Drops }) {
 			suspects = slices.DeleteFunc(suspects, func(c hostfw.Chain) bool { return !c.Drops })
 		}
-		if len(suspects) > 0 {
+		if len(suspects) > 0 || p.isMisdelivered(passed) {
 			losses = append(losses, loss{p, suspects})
 		}
 	}
@@ -175,7 +183,7 @@ func (r rig) observe(v6 bool, packets []testPacket, chains []hostfw.Chain) (pass
 func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain) (t *ruleset.Table, sets map[checkpoint]string) {
 	v6 := id.Family == nftables.TableFamilyIPv6
 	t = &ruleset.Table{ID: id, Chains: make(map[string]*ruleset.Chain), Sets: make(map[string]*ruleset.Set)}
-	points := map[checkpoint]bool{exit(): true}
+	points := map[checkpoint]bool{exit(): true, stray(): true, local(): true}
 	for _, c := range chains {
 		before, after := around(c)
 		points[before], points[after] = true, true
@@ -184,13 +192,12 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 	for point := range points {
 		name := fmt.Sprint("passed", len(sets))
 		record := []expr.Any{&expr.Dynset{SrcRegKey: 1, SetName: name, Operation: unix.NFT_DYNSET_OP_ADD}} // hasSourcePort has loaded the key
-		if point == exit() {
+		if point == exit() || point == stray() || point == local() {
 			record = append(record, &expr.Verdict{Kind: expr.VerdictDrop})
 		}
 		chain := &ruleset.Chain{Type: nftables.ChainTypeFilter, Hook: new(nftables.ChainHook(point.hook)), Priority: new(nftables.ChainPriority(point.priority))}
-		// Only test packets have these addresses, and every test packet has one of them.
-		for _, addr := range [][]expr.Any{hasAddr(false, r.addr(container, v6)), hasAddr(false, r.addr(client, v6)), hasAddr(true, r.addr(client, v6))} {
-			chain.Rules = append(chain.Rules, ruleset.Rule{Tag: "test packets", Exprs: slices.Concat(addr, hasSourcePort(expr.CmpOpGt, sourcePort), record)})
+		for _, match := range r.matchesAt(point, packets, v6) {
+			chain.Rules = append(chain.Rules, ruleset.Rule{Tag: "test packets", Exprs: slices.Concat(match, hasSourcePort(expr.CmpOpGt, sourcePort), record)})
 		}
 		sets[point], t.Chains[name] = name, chain
 		t.Sets[name] = &ruleset.Set{Spec: nftables.Set{Name: name, KeyType: nftables.TypeInetService, Dynamic: true}}
@@ -208,6 +215,20 @@ func (r rig) observer(id ruleset.ID, packets []testPacket, chains []hostfw.Chain
 	}
 	t.Chains["publish"] = publish
 	return t, sets
+}
+
+// matchesAt returns the alternative conditions under which a checkpoint records a packet.
+func (r rig) matchesAt(point checkpoint, packets []testPacket, v6 bool) (matches [][]expr.Any) {
+	if point != stray() {
+		// Only test packets have these addresses, and every test packet has one of them.
+		return [][]expr.Any{hasAddr(false, r.addr(container, v6)), hasAddr(false, r.addr(client, v6)), hasAddr(true, r.addr(client, v6))}
+	}
+	for _, p := range packets {
+		if p.service != nil {
+			matches = append(matches, slices.Concat(hasAddr(false, p.from), hasSourcePort(expr.CmpOpEq, p.port), p.service.strayMatch()))
+		}
+	}
+	return matches
 }
 
 func readCheckpoints(id ruleset.ID, sets map[checkpoint]string) (map[checkpoint][]uint16, error) {

@@ -48,6 +48,9 @@ func WatchVitals(x *Executor, describe func(ctx context.Context, id string) stri
 		current := make(map[string]*vitals)
 		for _, id := range cgroup.Parent(x.cfg.CgroupParent).IDs(root) {
 			current[id] = cmp.Or(known[id], &vitals{id: id})
+			if known[id] == nil && round > 1 {
+				current[id].limits.startAtZero()
+			}
 		}
 		known = current
 		for i, c := range slices.SortedFunc(maps.Values(known), func(a, b *vitals) int { return a.round - b.round }) {
@@ -78,6 +81,7 @@ func (c *vitals) examine(ctx context.Context, x *Executor) (cause whypb.Cause, t
 	pids := firstProcesses(filepath.Dir(freezer))
 	if len(pids) == 0 {
 		*c = vitals{id: c.id, round: c.round}
+		c.limits.startAtZero()
 		return cause, ""
 	}
 	isThawed := slices.Contains([]string{"0\n", "THAWED\n"}, readFile(freezer))
@@ -95,7 +99,7 @@ func (c *vitals) examine(ctx context.Context, x *Executor) (cause whypb.Cause, t
 		cause, text = whypb.Cause_CAUSE_LIMIT_REACHED, reached
 	}
 	if c.mounts == nil {
-		c.mounts = writableMounts(ctx, x, c.id)
+		c.mounts = watchedMounts(ctx, x, c.id)
 	}
 	for _, m := range c.mounts {
 		m.check(pids[0])

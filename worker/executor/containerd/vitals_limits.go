@@ -16,6 +16,10 @@ import (
 const (
 	// oomGap is the longest time between two OOM kills that count as repeated.
 	oomGap = 30 * time.Second
+	// oomRetention is how long a single OOM kill is reported.
+	oomRetention = 5 * time.Minute
+	// throttledSpan and the interval before the first sample add up to the 30 s after which throttling is reported.
+	throttledSpan = 20 * time.Second
 	// thrashRate is the number of major page faults per second from which a container at its memory limit thrashes.
 	thrashRate = 200
 )
@@ -26,6 +30,7 @@ type limitUsage struct {
 	isAtPIDLimit, lacksFiles bool
 	failedForks, oomKills    int64
 	memoryLimitHits, pageIns int64
+	cpuUsed, cpuThrottled    time.Duration
 }
 
 // readUsage reads a container's cgroup, and the open files of some of its processes.
@@ -46,11 +51,16 @@ func readUsage(h host, group string, pids []int) limitUsage {
 		u.isAtPIDLimit = number("pids.current") >= limit
 		u.failedForks = cgroup.Field(read("pids.events"), "max")
 	}
+	cpu := read("cpu.stat")
 	if h.Unified {
+		u.cpuUsed = time.Duration(cgroup.Field(cpu, "usage_usec")) * time.Microsecond
+		u.cpuThrottled = time.Duration(cgroup.Field(cpu, "throttled_usec")) * time.Microsecond
 		events := read("memory.events")
 		u.oomKills = cgroup.Field(events, "oom_kill")
 		u.memoryLimitHits = cgroup.Field(events, "max")
 	} else {
+		u.cpuUsed = time.Duration(number("cpuacct.usage"))
+		u.cpuThrottled = time.Duration(cgroup.Field(cpu, "throttled_time"))
 		u.oomKills = cgroup.Field(read("memory.oom_control"), "oom_kill")
 		u.memoryLimitHits = number("memory.failcnt") + number("memory.memsw.failcnt")
 	}
@@ -71,14 +81,28 @@ func isAtFileLimit(pid int) bool {
 	return !isSandboxed && uint64(open) >= limits.OpenFiles
 }
 
+// isStarvedOfCPU reports whether a container was throttled for most of an interval, and ran for less than a tenth of
+// that time. The kernel sums the throttled time over all CPUs. It is capped at the interval, so that a job with many
+// threads under an ordinary limit does not count.
+func isStarvedOfCPU(last, now limitUsage) bool {
+	interval := now.at.Sub(last.at)
+	used := now.cpuUsed - last.cpuUsed
+	throttled := min(now.cpuThrottled-last.cpuThrottled, interval)
+	return used > 0 && throttled > interval/2 && used < throttled/10
+}
+
 // limitWatch detects a container that stays at one of its limits.
 type limitWatch struct {
 	last                        limitUsage
 	pids, files, oom, thrashing finding.Episode
+	throttled, recentOOM        finding.Episode
 }
 
+// startAtZero makes the first check count all events, as is right for a container that has just started.
+func (w *limitWatch) startAtZero() { w.last = limitUsage{at: time.Now()} }
+
 func (w *limitWatch) isSuspect() bool {
-	return w.pids.IsOpen() || w.files.IsOpen() || w.oom.IsOpen() || w.thrashing.IsOpen()
+	return w.pids.IsOpen() || w.files.IsOpen() || w.oom.IsOpen() || w.thrashing.IsOpen() || w.throttled.IsOpen() || w.recentOOM.IsOpen()
 }
 
 // check describes a limit that the container keeps reaching, or returns "".
@@ -88,6 +112,12 @@ func (w *limitWatch) check(now limitUsage) (text string) {
 		last = now
 	}
 	w.last = now
+	if w.throttled.Observe(isStarvedOfCPU(last, now), throttledSpan, 0) {
+		text = "its CPU limit throttles it to less than a tenth of the time that it needs"
+	}
+	if w.recentOOM.Observe(now.oomKills > last.oomKills, 0, oomRetention) {
+		text = "the kernel has recently killed one of its processes for lack of memory, and the container is still running"
+	}
 	pagesHeavily := float64(now.pageIns-last.pageIns) > thrashRate*now.at.Sub(last.at).Seconds()
 	if w.thrashing.Observe(pagesHeavily && now.memoryLimitHits > last.memoryLimitHits, stall.Timeout, 0) {
 		text = "it stays at its memory limit, and keeps reading pages from disk"

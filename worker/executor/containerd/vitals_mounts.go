@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +20,9 @@ type mountProbe struct {
 	// path is the source of a bind mount, or the target of a tmpfs.
 	path    string
 	isTmpfs bool
+	// target is the path of a bind mount in the container.
+	target     string
+	isReadOnly bool
 	// stateDir has its own checks, so the failures of its file system are ignored.
 	stateDir string
 
@@ -27,20 +32,20 @@ type mountProbe struct {
 	wasWritable bool        // only the probe uses it
 }
 
-// writableMounts returns the probes of a container's writable mounts, or nil if its spec cannot be read.
-func writableMounts(ctx context.Context, x *Executor, id string) []*mountProbe {
+// watchedMounts returns the probes of a container's bind mounts and writable tmpfs mounts, or nil if its spec cannot be read.
+func watchedMounts(ctx context.Context, x *Executor, id string) []*mountProbe {
 	s, err := storedSpec(ctx, x, id)
 	if err != nil {
 		return nil
 	}
 	mounts := []*mountProbe{}
 	for _, m := range s.Mounts {
+		isReadOnly := slices.Contains(m.Options, "ro")
 		switch {
-		case slices.Contains(m.Options, "ro"):
-		case m.Type == "tmpfs" && m.Destination != "/dev":
+		case m.Type == "tmpfs" && m.Destination != "/dev" && !isReadOnly:
 			mounts = append(mounts, &mountProbe{path: m.Destination, isTmpfs: true})
 		case m.Type == "bind" && !strings.HasPrefix(m.Source, x.cfg.RunDir+"/"):
-			mounts = append(mounts, &mountProbe{path: m.Source, stateDir: x.cfg.StateDir})
+			mounts = append(mounts, &mountProbe{path: m.Source, target: m.Destination, isReadOnly: isReadOnly, stateDir: x.cfg.StateDir})
 		}
 	}
 	return mounts
@@ -54,13 +59,7 @@ func (m *mountProbe) check(pid int) {
 		done := make(chan string, 1)
 		m.pending = done
 		m.since = time.Now()
-		go func() {
-			if m.isTmpfs {
-				done <- m.probeTmpfs(pid)
-			} else {
-				done <- m.probeBind()
-			}
-		}()
+		go func() { done <- m.probe(pid) }()
 	}
 	select {
 	case m.failure = <-m.pending:
@@ -70,6 +69,33 @@ func (m *mountProbe) check(pid int) {
 			m.failure = "does not respond"
 		}
 	}
+}
+
+func (m *mountProbe) probe(pid int) (failure string) {
+	switch {
+	case m.isTmpfs:
+		return m.probeTmpfs(pid)
+	case m.isDeleted(fmt.Sprintf("/proc/%d", pid)):
+		return "was deleted after the container started"
+	case m.isReadOnly:
+		return ""
+	}
+	return m.probeBind()
+}
+
+// isDeleted reports whether the mount still refers to a deleted source. proc is the directory of a process of the
+// container. A directory counts even if it was created again, because the container keeps the old, empty directory.
+// A file keeps its content, so it does not count if it was replaced, or if the daemon manages it.
+func (m *mountProbe) isDeleted(proc string) bool {
+	target := strings.ReplaceAll(filepath.Clean(m.target), " ", `\040`)
+	if !strings.Contains(readFile(proc+"/mountinfo"), "//deleted "+target+" ") {
+		return false
+	}
+	if mounted, err := os.Stat(filepath.Join(proc, "root", m.target)); err == nil && mounted.IsDir() {
+		return true
+	}
+	_, err := os.Stat(m.path)
+	return errors.Is(err, os.ErrNotExist) && !strings.HasPrefix(m.path, m.stateDir+"/")
 }
 
 func (m *mountProbe) probeTmpfs(pid int) (failure string) {

@@ -1,6 +1,8 @@
 package containerd
 
 import (
+	"errors"
+	"os"
 	"path/filepath"
 	"testing"
 	"testing/synctest"
@@ -8,6 +10,30 @@ import (
 
 	"github.com/muster/muster/internal/host/stall"
 )
+
+func TestDeletedMountSource(t *testing.T) {
+	proc := t.TempDir()
+	const mounts = "1 0 8:1 /a//deleted /dir ro\n2 0 8:1 /b//deleted /file ro\n3 0 8:1 /c /kept ro\n"
+	if err := errors.Join(os.MkdirAll(proc+"/root/dir", 0o700), os.WriteFile(proc+"/mountinfo", []byte(mounts), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for name, tt := range map[string]struct {
+		source, target string
+		want           bool
+	}{
+		"a deleted directory":   {"/gone", "/dir", true},
+		"a recreated directory": {"/root", "/dir/", true},
+		"a deleted file":        {"/gone", "/file", true},
+		"a replaced file":       {"/mountinfo", "/file", false},
+		"a file of the daemon":  {"/state/gone", "/file", false},
+		"a swapped symlink":     {"/gone", "/kept", false},
+	} {
+		m := &mountProbe{path: proc + tt.source, target: tt.target, stateDir: proc + "/state"}
+		if got := m.isDeleted(proc); got != tt.want {
+			t.Errorf("%s: deleted = %t, want %t", name, got, tt.want)
+		}
+	}
+}
 
 func TestMountProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -51,14 +51,14 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"On {node}, stop any other process that listens on port 80 or 443 (ss -ltnp). For other errors, read proxy.log in the state directory.",
 	}},
 	{Cause: whypb.Cause_CAUSE_MOUNT_FAILING, Title: "mount failing", Severity: SeverityError, Incidental: true, Remedies: []string{
-		"On {node}, check the file system and its disk or server (findmnt -T PATH, df, dmesg). After mounting it again, restart the container.",
+		"On {node}, check the file system and its disk or server (findmnt -T PATH, df, dmesg). After restoring the path or mounting it again, restart the container.",
 	}},
 	{Cause: whypb.Cause_CAUSE_PROCESS_STUCK, Title: "process stuck", Severity: SeverityError, Incidental: true, Remedies: []string{
 		"On {node}, resume a stopped process: kill -CONT PID. For a blocked one, check its disk or file server (/proc/PID/stack, dmesg).",
 		"To thaw a frozen cgroup, write 0 to its cgroup.freeze, or THAWED to its freezer.state.",
 	}},
 	{Cause: whypb.Cause_CAUSE_LIMIT_REACHED, Title: "container limit reached", Severity: SeverityWarning, Incidental: true, Remedies: []string{
-		"Look for a leak (on {node}: muster stats), and restart the container. Or raise the limit: --limit-pids, --limit-memory, --ulimit, or the size of the tmpfs.",
+		"Look for a leak (on {node}: muster stats), and restart the container. Or raise the limit: --limit-cpu, --limit-pids, --limit-memory, --ulimit, or the size of the tmpfs.",
 	}},
 	{Cause: whypb.Cause_CAUSE_WAKE_FAILED, Title: "wake-up failed", Severity: SeverityError, Breaks: WakeTraffic, Remedies: []string{
 		"On {node}, load the kernel modules (modprobe -a nfnetlink_queue nft_queue), and stop any other user of the netfilter queue.",
@@ -104,8 +104,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"After a repair, start such a task there: muster service update --force SERVICE",
 	}},
 	{Cause: whypb.Cause_CAUSE_CONTAINER_FAILING, Title: "container failing", Severity: SeverityError, Incidental: true, Remedies: []string{
-		"On {node}, read its logs and its state: muster logs CONTAINER, muster inspect CONTAINER",
-		"If it is not needed: muster rm --force CONTAINER",
+		"On {node}, read its logs (muster logs CONTAINER) and its state (muster inspect CONTAINER). If it is not needed: muster rm --force CONTAINER",
 	}},
 	{Cause: whypb.Cause_CAUSE_NODE_WARNING, Title: "node warning", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		runDoctor,

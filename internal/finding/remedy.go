@@ -4,14 +4,26 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
+var validContainerName = lazyregexp.New(`^\w[\w.-]*$`)
+
 // nodeRemedy returns the standard remedy of a node's finding, without the omitted lines.
 func nodeRemedy(f *clusterpb.Finding, omit ...string) string {
 	lines := slices.DeleteFunc(slices.Clone(Explain(CauseOf(f.GetCode())).Remedies), func(line string) bool { return slices.Contains(omit, line) })
-	return strings.ReplaceAll(JoinRemedies(lines), "{node}", f.GetSubject().GetName())
+	return strings.NewReplacer("{node}", f.GetSubject().GetName(), "CONTAINER", containerName(f)).Replace(JoinRemedies(lines))
+}
+
+// containerName returns the name in the key of a finding about one standalone container, or else a placeholder.
+func containerName(f *clusterpb.Finding) string {
+	name := strings.TrimPrefix(f.GetKey(), "container ")
+	if !IsOfContainer(f) || !validContainerName().MatchString(name) {
+		return "CONTAINER"
+	}
+	return name
 }
 
 // RemedyInDoctor returns a finding's remedy without the advice to run "node doctor". The result may be empty.

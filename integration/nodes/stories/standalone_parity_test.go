@@ -84,7 +84,8 @@ var dockerParityRows = []struct{ name, script string }{
 		docker run -d --name hungry --init -m 16m --memory-swap 16m busybox sleep 999
 		docker exec -d hungry tail /dev/zero
 		eventually prints 'oom*' events -f container=hungry -f event=oom
-		prints 'true true' docker inspect -f '{{.State.Running}} {{.State.OOMKilled}}' hungry`},
+		prints 'true true' docker inspect -f '{{.State.Running}} {{.State.OOMKilled}}' hungry
+		docker rm -f hungry`},
 	{"labels of image events", `
 		docker commit -c 'LABEL k=v' up labeled:1
 		docker tag labeled:1 labeled:2

@@ -97,7 +97,7 @@ func (s *socket) keep(ctx context.Context, others ...*socket) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(socketCheckPeriod):
+		case <-time.After(socketCheckPeriod - time.Duration(time.Now().Nanosecond())): // shares the wake-up of the node's checks
 		}
 		if err := s.check(); errdefs.IsFailedPrecondition(err) {
 			return err

@@ -13,7 +13,8 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
-// runDirCheckPeriod is how often a child's run directory is checked.
+// runDirCheckPeriod is how often a child's run directory is checked. The checks run on whole seconds, so that they
+// share a wake-up with the daemon's other checks.
 const runDirCheckPeriod = time.Second
 
 // removalTime is how long a child keeps running after its run directory was found damaged. If the directory is being
@@ -25,7 +26,7 @@ const removalTime = 2 * time.Second
 // whose sockets are gone, because that child is unreachable.
 func (c *Child) monitor(ctx context.Context, p *process) error {
 	for {
-		pollCtx, cancel := context.WithTimeout(ctx, runDirCheckPeriod)
+		pollCtx, cancel := context.WithTimeout(ctx, runDirCheckPeriod-time.Duration(time.Now().Nanosecond()))
 		err := p.wait(pollCtx)
 		over := pollCtx.Err() != nil
 		cancel()

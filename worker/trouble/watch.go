@@ -103,6 +103,8 @@ func (w *Watch) runAll(ctx context.Context, monitors []*monitor) {
 	<-ctx.Done()
 }
 
+// run starts probes on whole seconds, so that all checks share one wake-up. Waking an idle process costs more than most
+// probes.
 func (w *Watch) run(ctx context.Context, m *monitor) {
 	for failed := false; ctx.Err() == nil; {
 		start, period := time.Now(), cmp.Or(m.Period, Period)
@@ -112,7 +114,7 @@ func (w *Watch) run(ctx context.Context, m *monitor) {
 			period = min(period, Period)
 		}
 		failed = err != nil
-		wait.Sleep(ctx, period-time.Since(start))
+		wait.Sleep(ctx, period-time.Since(start)-time.Duration(start.Nanosecond()))
 	}
 	m.awaitIdle()
 }

@@ -146,3 +146,24 @@ func TestRunWaitsForALookUnlessItHangs(t *testing.T) {
 		})
 	}
 }
+
+func TestChecksShareTheirWakeUps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(300 * time.Millisecond)
+		start := time.Now()
+		var probes []time.Duration
+		w := New(slog.New(slog.DiscardHandler), Check{Name: "disk", Look: func(context.Context) error {
+			probes = append(probes, time.Since(start.Truncate(time.Second)))
+			time.Sleep(10 * time.Millisecond)
+			return nil
+		}})
+		ctx, cancel := context.WithTimeout(t.Context(), 2*Period)
+		defer cancel()
+		if err := w.Run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if d := cmp.Diff([]time.Duration{300 * time.Millisecond, Period, 2 * Period}, probes); d != "" {
+			t.Errorf("times of the probes (-want +got):\n%s", d)
+		}
+	})
+}

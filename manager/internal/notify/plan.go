@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // These limits keep a full queue within one command, and a receiver within one snapshot item.
@@ -27,7 +28,8 @@ func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool
 	var starts, ends []*clusterpb.Notification
 	for id, h := range d {
 		severity := h.finding.GetSeverity()
-		wanted := severity == finding.SeverityError || !r.GetSpec().GetErrorsOnly()
+		lostWrites := finding.CauseOf(h.finding.GetCode()) == whypb.Cause_CAUSE_FAILED_OVER
+		wanted := severity == finding.SeverityError || lostWrites || !r.GetSpec().GetErrorsOnly()
 		if wanted && h.active && h.present && severity > r.GetOpen()[id].GetSeverity() && now.Sub(h.raisedAt) >= startHold {
 			starts = append(starts, &clusterpb.Notification{FindingId: id, Finding: h.finding})
 		}

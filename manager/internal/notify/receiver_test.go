@@ -39,6 +39,19 @@ func TestErrorsOnly(t *testing.T) {
 	})
 }
 
+func TestErrorsOnlyIncludesLostWrites(t *testing.T) {
+	r, now := &clusterpb.Receiver{Spec: &clusterpb.ReceiverSpec{ErrorsOnly: true}}, time.Now()
+	known := func(*clusterpb.Finding) bool { return false }
+	for code, want := range map[string]int{"failed-over": 1, "standby-stale": 0} {
+		d, current := damper{}, []*clusterpb.Finding{{Code: code, Severity: finding.SeverityWarning}}
+		d.observe(current, known, now)
+		d.observe(current, known, now.Add(startHold))
+		if got := plan(r, d, known, now.Add(startHold)); len(got) != want {
+			t.Errorf("%s: got %v, want %d notifications", code, got, want)
+		}
+	}
+}
+
 func TestRejectedHeartbeatDelaysOnlyHeartbeats(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.status, f.retryAfter = http.StatusTooManyRequests, "3600"

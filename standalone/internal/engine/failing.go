@@ -82,6 +82,7 @@ func Failing(e *Engine) func(context.Context) error {
 			return nil
 		}
 		now, current, groups := time.Now(), make(map[string]failure), make(map[string][]string)
+		first := make(map[string]string) // the container that a project's remedy names
 		for _, c := range e.all() {
 			s, f := c.get(), known[c.id]
 			if !e.isHostDown() {
@@ -98,13 +99,22 @@ func Failing(e *Engine) func(context.Context) error {
 			}
 			if now.Sub(f.since) >= failureGrace {
 				groups[group] = append(groups[group], name+" "+f.kind+f.detail)
+				first[group] = min(cmp.Or(first[group], s.GetName()), s.GetName())
 			}
 		}
 		known = current
 		var errs []error
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
-			errs = append(errs, &finding.Error{Key: group, Text: text.List(slices.Sorted(slices.Values(groups[group])), 3)})
+			errs = append(errs, &finding.Error{Key: group, Remedy: projectRemedy(group, first[group]), Text: text.List(slices.Sorted(slices.Values(groups[group])), 3)})
 		}
 		return errors.Join(errs...)
 	}
+}
+
+// projectRemedy returns the remedy for a Compose project, or "" for a single container, which has the standard remedy.
+func projectRemedy(group, container string) string {
+	if group == "container "+container {
+		return ""
+	}
+	return fmt.Sprintf("On that node, read the container's logs (muster logs %s) and its state (muster inspect %[1]s).", container)
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -42,5 +43,14 @@ func TestFailureOfAContainer(t *testing.T) {
 		if got := (failure{kind: tt.before}).next(s, tt.streak, now); got.kind != tt.want {
 			t.Errorf("%s: got %q, want %q", name, got.kind, tt.want)
 		}
+	}
+}
+
+func TestProjectRemedyNamesAContainer(t *testing.T) {
+	if got := projectRemedy("project shop", "shop-web-1"); !strings.Contains(got, "(muster logs shop-web-1)") {
+		t.Errorf("the remedy of a project is %q", got)
+	}
+	if got := projectRemedy("container box", "box"); got != "" {
+		t.Errorf("the remedy of a container is %q, want the standard one", got)
 	}
 }

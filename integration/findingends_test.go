@@ -36,7 +36,7 @@ func TestExitStatusTellsWhetherAnythingIsBroken(t *testing.T) {
 		const stack = "services: {db: {image: nginx}, web: {image: nginx, deploy: {placement: {constraints: [node.labels.a==b]}}}}"
 		o, m1 := operator{c}, c.Nodes["m1"]
 		o.run(m1, "findings --exit-code", 0, "")
-		o.run(m1, "stack why shop", 1, "shop")
+		o.run(m1, "stack why shop", 1, "muster compose ps")
 		o.runWithInput("m1", stack, "stack deploy -d -c - shop", 0, "")
 		o.awaitFindings("no-node-fits:shop_web")
 		o.run(m1, "findings", 0, "no-node-fits")

@@ -33,6 +33,9 @@ func New(env *command.Env) *cobra.Command {
 		newServicesCommand(env),
 		why.NewStackCommand(env, func(ctx context.Context, name string) (requests []*whypb.WhyRequest, _ error) {
 			services, err := members(ctx, env, name, nil)
+			if errdefs.IsNotFound(err) {
+				return nil, fmt.Errorf(`%w; for a Compose project, run "muster compose ps" and "muster findings"`, err)
+			}
 			for _, svc := range services {
 				requests = append(requests, &whypb.WhyRequest{Kind: whypb.Kind_KIND_SERVICE, Name: svc.GetSpec().GetName()})
 			}

@@ -30,7 +30,11 @@ func failoverFindings(st *state.State, now time.Time) (found []*clusterpb.Findin
 		found = append(found, f)
 		return f
 	}
-	for _, a := range standby.Assessments(failover.At(st, now)) {
+	check := failover.At(st, now)
+	for _, a := range standby.Assessments(check) {
+		if cause, remedy := a.Lapse(check, a.Names[0]); cause != "" {
+			add(whypb.Cause_CAUSE_VOLUME_LEASE_EXPIRED, a.Names, "", "is fenced: "+cause).Remedy = remedy
+		}
 		switch node := lifecycle.NodeName(a.Source); {
 		case a.Obstacle == "":
 		case a.DueAt.IsZero() || now.Before(a.DueAt):

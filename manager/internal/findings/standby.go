@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/why/judge"
@@ -32,7 +31,7 @@ func standbyFindings(st *state.State, now time.Time) (found []*clusterpb.Finding
 		f := judge.NewFinding(subject, whypb.Cause_CAUSE_STANDBY_STALE,
 			fmt.Sprintf("the standby of volume %s on node %s %s: %s", v.GetId(), view.GetHostname(), status, cmp.Or(view.GetProblem(), "the current round is slow")))
 		f.Remedy = strings.ReplaceAll(f.GetRemedy(), "VOLUME", v.GetId())
-		if _, advice := copies.Survey(failover.At(st, now), []string{v.GetId()}, ""); advice != "" {
+		if _, advice := standby.Survey(failover.At(st, now), []string{v.GetId()}, ""); advice != "" {
 			f.Remedy = advice
 		}
 		f.StartedAt = timestamppb.New(standby.StaleAt(v.GetStandby(), view.GetRound()))

@@ -81,6 +81,10 @@ type finding struct {
 	rateLimited bool
 	// nodeMemory is set if a task was OOM-killed below its own limit, so that raising the limit does not help.
 	nodeMemory bool
+	// remedy replaces the cause's standard remedies, if it is set.
+	remedy string
+	// hasAffinity is set if no node fits a task that has a required affinity.
+	hasAffinity bool
 	// skipsPods is set for a rollout that does not complete by itself. That case has its own remedy.
 	skipsPods bool
 	// awaitsPromotion is set if a rollout waits for a user to promote its canaries.

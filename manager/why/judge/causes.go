@@ -22,6 +22,12 @@ func remedies(f finding, service, noRollback string) (lines []string) {
 	if f.skipsPods && f.cause == whypb.Cause_CAUSE_ROLLING_OUT {
 		advice = []string{"To update the remaining pods, delete them (OnDelete), lower the partition, or create the deleted workload again."}
 	}
+	if f.remedy != "" {
+		advice = []string{f.remedy}
+	}
+	if f.hasAffinity {
+		advice = slices.Concat([]string{"If a required affinity excludes the nodes, remove it (muster service update --affinity-rm), run fewer replicas, or add a node."}, advice)
+	}
 	if f.awaitsPromotion {
 		advice = []string{causes.Promote}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -96,6 +97,7 @@ func stateOf(t *clusterpb.Task, now time.Time) string {
 func diagnoseUnplaced(st *state.State, t *clusterpb.Task, name string, now time.Time) taskDiagnosis {
 	o := scheduler.ObstacleOf(st, t, now)
 	f := taskDiagnosis{finding: finding{cause: o.Cause}, task: t, witness: t}
+	f.hasAffinity = o.Cause == whypb.Cause_CAUSE_NO_NODE_FITS && len(constraint.RequiredAffinities(t.GetSpec().GetPlacement().GetAffinities())) > 0
 	reason := t.GetStatus().GetErr()
 	if len(o.Nodes) > 0 && o.Cause != whypb.Cause_CAUSE_NOT_PLACED {
 		f.rejections, f.node = o.Nodes, o.Nodes[0].GetHostname()

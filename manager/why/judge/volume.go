@@ -9,6 +9,7 @@ import (
 	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
+	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
@@ -85,7 +86,7 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 		if _, ok := state.BackupSet(c.state, name); ok {
 			restore = "If that node is permanently lost, restore the newest backup: muster volume backups restore " + name
 		}
-		_, advice := copies.Survey(failover.At(c.state, c.now), []string{name}, "")
+		_, advice := standby.Survey(failover.At(c.state, c.now), []string{name}, "")
 		lines = []string{
 			fmt.Sprintf("The data of volume %s was last on %s. The task starts when a node reports it again, under any ID or hostname.", name, candidates[0].GetHostname()),
 			cmp.Or(advice, restore),
@@ -106,9 +107,28 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 
 // addCopies adds the remaining copies of lost volumes to a finding, and returns the advice for them, or "".
 func addCopies(f *clusterpb.Finding, st *state.State, names []string, node string, now time.Time) string {
-	summary, advice := copies.Survey(failover.At(st, now), names, node)
+	summary, advice := standby.Survey(failover.At(st, now), names, node)
 	if advice != "" {
 		f.Cause += "; " + summary
 	}
 	return advice
+}
+
+// fencedTask reports a task that is cut off, although it is kept while its node's daemon restarts.
+func (c *Case) fencedTask() []finding {
+	for t := range c.state.TasksOf(c.service.GetId()) {
+		n, _ := c.state.Node(t.GetNodeId())
+		if !lifecycle.Wanted(t) || n.GetStatus().GetState() != clusterpb.NodeStatus_STATE_DISCONNECTED {
+			continue
+		}
+		check := failover.At(c.state, c.now)
+		for _, name := range spec.WritableVolumes(t, n) {
+			for _, a := range standby.Assessments(check) {
+				if cause, remedy := a.Lapse(check, name); cause != "" && slices.Contains(a.Names, name) {
+					return []finding{{cause: whypb.Cause_CAUSE_VOLUME_LEASE_EXPIRED, text: "volume " + name + " is fenced: " + cause, remedy: remedy}}
+				}
+			}
+		}
+	}
+	return nil
 }

@@ -54,9 +54,6 @@ func Survey(c failover.Checker, names []string, node string) (summary, advice st
 		return summary, advice
 	}
 	_, advice = copies.Survey(c, manual, "")
-	return summary, "Unless the node returns, these volumes fail over automatically: " + text.List(automatic, maxAnnounced) + ". " +
+	return summary, "Unless the node returns, these volumes fail over automatically: " + text.List(automatic, 5) + ". " +
 		cmp.Or(advice, "That needs no command.")
 }
-
-// maxAnnounced limits the automatic failovers in a remedy, so that it fits into a notification.
-const maxAnnounced = 5

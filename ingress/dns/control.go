@@ -98,10 +98,10 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 			current.close()
 			current = r.handshake(conn)
 		case u := <-current.updates():
-			r.apply(current, u)
+			r.apply(ctx, current, u)
 		case <-ticker.C:
 			if r.hasTable {
-				current.report(r.listeners.reconcile(r.table.Load()), r.others.Outage(), r.count.stats())
+				current.report(r.listeners.reconcile(r.table.Load()), r.others.Outage(ctx), r.count.stats())
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func (r *resolver) serve(ctx context.Context, l net.Listener) {
 // apply applies an update, or one part of a multi-part update. Normally the new names take effect first, and then the
 // listeners of new clients open. While the first table is still arriving, the listeners open immediately instead, so
 // that early queries are not lost but wait in the sockets for the table.
-func (r *resolver) apply(from *daemonConn, u *names.Update) {
+func (r *resolver) apply(ctx context.Context, from *daemonConn, u *names.Update) {
 	if from.draft == nil {
 		from.draft, from.parts = r.table.Load(), names.Update{}
 	}
@@ -137,7 +137,7 @@ func (r *resolver) apply(from *daemonConn, u *names.Update) {
 	}
 	from.lastStatus.Updates++
 	from.lastStatus.Index = t.Index()
-	from.sendStatus(problems, r.others.Outage(), r.count.stats())
+	from.sendStatus(problems, r.others.Outage(ctx), r.count.stats())
 }
 
 // daemonConn is the connection to a daemon. nil means no connection.

@@ -50,7 +50,7 @@ func (s *failures) record(query, response *dns.Msg, now time.Time) {
 
 // Outage returns the current outage. Call it regularly: after a failed lookup, it sends test queries in the background
 // until one is answered.
-func (f *Forwarder) Outage() Outage {
+func (f *Forwarder) Outage(ctx context.Context) Outage {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s, now := &f.failures, time.Now()
@@ -60,13 +60,13 @@ func (f *Forwarder) Outage() Outage {
 	if !s.first.IsZero() && now.Sub(s.tested) >= testInterval {
 		s.tested = now
 		answered, root := s.answered, upstreamQuery(new(dns.Msg).SetQuestion(".", dns.TypeNS))
-		f.wg.Go(func() { f.test(cmp.Or(answered, root), root) })
+		f.wg.Go(func() { f.test(ctx, cmp.Or(answered, root), root) })
 	}
 	return Outage{Text: s.text, Worked: s.text != "" && s.answered != nil}
 }
 
-func (f *Forwarder) test(query, root *dns.Msg) {
-	ctx, cancel := context.WithTimeout(context.Background(), queryTimeout)
+func (f *Forwarder) test(ctx context.Context, query, root *dns.Msg) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	servers, _ := f.serversOf(Source{})
 	m := f.query(ctx, query, servers)

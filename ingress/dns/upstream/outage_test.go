@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -26,6 +27,7 @@ func TestOutage(t *testing.T) {
 		}
 		return always(dns.RcodeSuccess)(network, q)
 	}}}
+	ctx := context.WithoutCancel(t.Context()) // the test's own context belongs to no bubble
 	bubble(t, s, Config{Resolv: resolv}, func(fw *Forwarder) {
 		// expect lets two minutes pass, with a lookup of the name at the given interval in seconds.
 		expect := func(name string, interval int, want string) {
@@ -34,10 +36,10 @@ func TestOutage(t *testing.T) {
 				if interval > 0 && i%interval == 0 {
 					send(t, fw, Source{Client: "c"}, query(name, dns.TypeA))
 				}
-				fw.Outage()
+				fw.Outage(ctx)
 				time.Sleep(time.Second)
 			}
-			if o := fw.Outage(); fmt.Sprint(o.Text != "", o.Worked) != want {
+			if o := fw.Outage(ctx); fmt.Sprint(o.Text != "", o.Worked) != want {
 				t.Errorf("%q every %d s: %+v, want %s", name, interval, o, want)
 			}
 		}

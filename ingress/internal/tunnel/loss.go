@@ -33,8 +33,9 @@ type loss struct {
 // varying number is suspicious, because a firewall or a long path delays every probe alike.
 func (t *Tracker) Suspects(probed []Path, attempts []int) (suspects []Path) {
 	for i, p := range probed {
-		if s, n := &t.states[p.Key].loss, attempts[i]; t.states[p.Key].lost == 0 && p.Device == reserved.Overlay { //nolint:gosec // both slices have the same length
-			s.suspect, s.attempts = s.suspect || s.attempts > 0 && n != s.attempts, n
+		if s, n := &t.states[p.Key].loss, attempts[i]; t.states[p.Key].lost == 0 && p.Device == reserved.Overlay {
+			s.suspect = s.suspect || s.attempts > 0 && n != s.attempts
+			s.attempts = n
 		}
 	}
 	for _, s := range t.paths {
@@ -93,12 +94,17 @@ func (t *Tracker) Loss() (ofNode bool, ofPaths []Path) {
 		if s.loss.attempts > 0 {
 			working++
 		}
-		heavy, worst = heavy+min(s.loss.heavy, 1), max(worst, s.loss.average)
+		if s.loss.heavy > 0 {
+			heavy++
+		}
+		worst = max(worst, s.loss.average)
 		if s.loss.heavy >= pathRounds {
 			ofPaths = append(ofPaths, s.Path)
 		}
 	}
-	if t.lossy = working > 1 && heavy >= min(working, maxMeasured) || t.lossy && worst >= noLoss; t.lossy {
+	onAllPaths := working > 1 && heavy >= min(working, maxMeasured)
+	t.lossy = onAllPaths || t.lossy && worst >= noLoss
+	if t.lossy {
 		return true, nil
 	}
 	return false, ofPaths

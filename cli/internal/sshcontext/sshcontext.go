@@ -26,7 +26,8 @@ func Account(n *clusterpb.Node, user string) string {
 // Refresh stores the cluster's ID and its other managers in a stored ssh context, if they have changed. It ignores a daemon
 // outside the context's cluster. It removes no host, because only the user's own entry may work from the user's network.
 func Refresh(ctx context.Context, conn grpc.ClientConnInterface, store contexts.Store, c *contexts.Context) error {
-	if c.Hosts[0].Scheme != endpoint.SSH || contexts.CheckName(c.Name) != nil {
+	isStored := contexts.CheckName(c.Name) == nil
+	if c.Hosts[0].Scheme != endpoint.SSH || !isStored {
 		return nil
 	}
 	status, err := nodepb.NewLocalServiceClient(conn).GetStatus(ctx, &nodepb.GetStatusRequest{})

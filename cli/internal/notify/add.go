@@ -53,7 +53,7 @@ func newAddCommand(env *command.Env) *cobra.Command {
 	fs.StringVar(&urlFile, "url-file", "", "read the URL from a file, or from standard input with -")
 	flags.Default(flags.Var(fs, "format", "", "json, slack, ntfy or discord", formats, flags.Into(&spec.Format)), "json, except for hooks.slack.com, ntfy.sh and discord.com")
 	flags.Var(fs, "heartbeat", "", "also send a heartbeat at this interval", flags.Duration, flags.Into(&spec.Heartbeat))
-	fs.BoolVar(&spec.ErrorsOnly, "errors-only", false, "send errors and their ends, but no warnings")
+	fs.BoolVar(&spec.ErrorsOnly, "errors-only", false, "send only errors, their ends and automatic failovers")
 	return cmd
 }
 

@@ -136,9 +136,8 @@ func awaitNewBackup(t *testing.T, c *fleet.Fleet, n *nodes.Node, queries []golde
 	})
 	delete(recorded, "LastSuccess")
 	t.Cleanup(func() {
-		if err := os.RemoveAll(recorded["Destination"].(string)); err != nil {
-			t.Error(err)
-		}
+		// The nodes are still running, and a volume's backup may add files during the removal.
+		c.Eventually("the removal of the backups", fleet.Converge, func() error { return os.RemoveAll(recorded["Destination"].(string)) })
 	})
 }
 

@@ -44,7 +44,7 @@ zone:
 // has a wildcard record that also matches the route's host.
 func PublishRoute(tb testing.TB) *Fleet {
 	tb.Helper()
-	const secret = "c2VjcmV0IG9mIHRoZSB0ZXN0cw==" //nolint:gosec // the key of a test's own server
+	const secret = "c2VjcmV0IG9mIHRoZSB0ZXN0cw=="
 	root, dir, f := needs.Cached(tb, "knot"), tb.TempDir(), Start(tb, 3, 3)
 	host, manager := f.Clients[0], f.Nodes[0]
 	for name, content := range map[string]string{

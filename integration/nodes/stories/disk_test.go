@@ -51,7 +51,7 @@ var fullDiskRows = []struct{ name, script string }{
 		# The many ports make the worker's database grow.
 		muster service create -q --name mesh --replicas 0 --publish 9000-9400:9000-9400 busybox
 		muster service rm db
-		eventually prints '' worker ps -q --filter name=db
+		eventually prints '' worker ps -q --filter label=com.docker.swarm.service.name=db
 		timeout 30 muster volume move --to node1 data
 		muster service rm hog
 		eventually prints Ready,Ready muster node ls --format '{{.Status}}'

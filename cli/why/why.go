@@ -2,11 +2,9 @@
 package why
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -32,80 +30,51 @@ Exit status:
 
 // NewCommand returns the "why" subcommand for one kind of object.
 func NewCommand(env *command.Env, kind whypb.Kind) *cobra.Command {
-	return newCommand(env, enumName(kind), help, func(_ context.Context, name string) ([]*whypb.WhyRequest, error) {
-		return []*whypb.WhyRequest{{Kind: kind, Name: name}}, nil
-	})
-}
-
-// NewStackCommand returns "stack why". services returns a request for each service of a stack, and at least one.
-func NewStackCommand(env *command.Env, services func(ctx context.Context, stack string) ([]*whypb.WhyRequest, error)) *cobra.Command {
-	_, statuses, _ := strings.Cut(help, "\n\n")
-	return newCommand(env, "stack", `Each service is diagnosed as by "service why". The worst comes first, and determines the exit status.`+"\n\n"+statuses, services)
-}
-
-func newCommand(env *command.Env, noun, long string, resolve func(context.Context, string) ([]*whypb.WhyRequest, error)) *cobra.Command {
 	var format string
+	noun := enumName(kind)
 	short := "Diagnose why a " + noun + " is not working"
 	cmd := &cobra.Command{
 		Use:   "why [OPTIONS] " + strings.ToUpper(noun),
 		Short: short,
-		Long:  short + ".\n\n" + long,
+		Long:  short + ".\n\n" + help,
 		Args:  command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := render.CheckInspect(format, "json"); err != nil {
-				return err
-			}
-			requests, err := resolve(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			return run(cmd.Context(), env, requests, format, noun == "stack")
+			return run(cmd.Context(), env, &whypb.WhyRequest{Kind: kind, Name: args[0]}, format)
 		},
 	}
 	cmd.Flags().StringVarP(&format, "format", "f", "", `output format: json or a Go template`)
 	return cmd
 }
 
-func run(ctx context.Context, env *command.Env, requests []*whypb.WhyRequest, format string, ofStack bool) error {
-	conn, err := env.Control()
+func run(ctx context.Context, env *command.Env, r *whypb.WhyRequest, format string) error {
+	if err := render.CheckInspect(format, "json"); err != nil {
+		return err
+	}
+	resp, err := diagnose(ctx, env, r)
 	if err != nil {
 		return err
 	}
-	results := make(map[*whypb.WhyRequest]*whypb.WhyResponse)
-	for _, r := range requests { // in turn, because each request makes nodes probe their network
-		ctx, cancel := context.WithTimeout(ctx, timeout)
-		results[r], err = whypb.NewWhyServiceClient(conn).Why(ctx, r)
-		cancel()
-		if err != nil {
-			return err
-		}
+	if format == "" {
+		show(env.Out, resp)
+	} else if err := render.Inspect(env.Out, format, []any{diagnosisOf(resp)}); err != nil {
+		return err
 	}
-	slices.SortStableFunc(requests, func(a, b *whypb.WhyRequest) int { return cmp.Compare(results[b].GetVerdict(), results[a].GetVerdict()) })
-	var all []any
-	for _, r := range requests {
-		resp, d := results[r], diagnosisOf(results[r])
-		if ofStack {
-			d.Service = r.GetName()
-			resp.Summary = r.GetName() + ": " + resp.GetSummary()
-		}
-		switch {
-		case format != "":
-			all = append(all, d)
-		case !ofStack:
-			show(env.Out, resp)
-		case resp.GetVerdict() == whypb.Verdict_VERDICT_OK:
-			fmt.Fprintln(env.Out, command.Printable(resp.GetSummary()))
-		default:
-			show(env.Out, resp)
-			fmt.Fprintln(env.Out)
-		}
+	return statusOf(resp)
+}
+
+func diagnose(ctx context.Context, env *command.Env, r *whypb.WhyRequest) (*whypb.WhyResponse, error) {
+	conn, err := env.Control()
+	if err != nil {
+		return nil, err
 	}
-	if format != "" {
-		if err := render.Inspect(env.Out, format, all); err != nil {
-			return err
-		}
-	}
-	switch results[requests[0]].GetVerdict() {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return whypb.NewWhyServiceClient(conn).Why(ctx, r)
+}
+
+// statusOf returns the command's result for a diagnosis.
+func statusOf(resp *whypb.WhyResponse) error {
+	switch resp.GetVerdict() {
 	case whypb.Verdict_VERDICT_OK:
 		return nil
 	case whypb.Verdict_VERDICT_WAITING:

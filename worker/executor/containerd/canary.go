@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,8 +19,6 @@ import (
 )
 
 const (
-	// canaryID looks like a part of an unknown task, so the worker removes a test container that a killed daemon has left.
-	canaryID = "canary" + pauseSuffix
 	// slowStart is how long a step of a start may take before it triggers a test. canaryTimeout limits the test.
 	slowStart, canaryTimeout = 10 * time.Second, 20 * time.Second
 	// canaryRetry is the delay after a failed test, and canaryPause the delay after a successful one.
@@ -69,11 +68,30 @@ func (c *Canary) Trouble(context.Context) error {
 
 // Run runs the tests until ctx is done. They are suspended while isExplained reports that the cause is known.
 func (c *Canary) Run(ctx context.Context, x *Executor, isExplained func() bool) {
+	var id canaryID
 	test := func() error {
-		err := testStart(ctx, x)
+		err := id.use(func(id string) error { return testStart(ctx, x, id) })
 		return conclusive(err, x.cfg.Init, readFile("/proc/loadavg"))
 	}
 	c.run(ctx, test, func() bool { return x.cfg.Init == "" || isExplained() })
+}
+
+// canaryID counts the IDs that have become unusable. After some failures, containerd leaves a container's bundle
+// directory behind, and then rejects that ID until it restarts.
+type canaryID int
+
+// use runs a test with the first usable ID. The ID looks like a part of an unknown task, so the worker removes a test
+// container that a killed daemon has left.
+func (n *canaryID) use(test func(id string) error) error {
+	const maxSkipped = 64 // a restarted daemon meets the directories of its predecessor
+	for skipped := 0; ; skipped++ {
+		err := test(fmt.Sprintf("canary%d%s", *n, pauseSuffix))
+		isTaken := err != nil && strings.Contains(err.Error(), syscall.EEXIST.Error()) // containerd's API carries no errno
+		if !isTaken || skipped == maxSkipped {
+			return err
+		}
+		*n++
+	}
 }
 
 // conclusive drops the failures of a test that are not the node's: those of its own program, and a hang under high load.
@@ -126,31 +144,31 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained func() 
 var errCanaryHung = fmt.Errorf("its start hangs for more than %s", canaryTimeout)
 
 // testStart creates a snapshot and a pause container, starts the container, and removes both.
-func testStart(ctx context.Context, x *Executor) error {
+func testStart(ctx context.Context, x *Executor, id string) error {
 	ctx = x.inNamespace(ctx)
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
 		defer cancel()
-		_ = x.deleteContainer(ctx, canaryID) // the next test retries
+		_ = x.deleteContainer(ctx, id) // the next test retries
 	}()
 	limited, cancel := context.WithTimeoutCause(ctx, canaryTimeout, errCanaryHung)
 	defer cancel()
-	if err := startCanary(limited, x); err != nil {
+	if err := startCanary(limited, x, id); err != nil {
 		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(err)))
 	}
 	return nil
 }
 
-func startCanary(ctx context.Context, x *Executor) error {
-	if err := x.deleteContainer(ctx, canaryID); err != nil {
+func startCanary(ctx context.Context, x *Executor, id string) error {
+	if err := x.deleteContainer(ctx, id); err != nil {
 		return err
 	}
-	if err := x.snapshot(ctx, canaryID, "", nil); err != nil {
+	if err := x.snapshot(ctx, id, "", nil); err != nil {
 		return err
 	}
-	if err := createPause(ctx, x, canaryID, &clusterpb.Task{}); err != nil {
+	if err := createPause(ctx, x, id, &clusterpb.Task{}); err != nil {
 		return err
 	}
-	_, err := x.run(ctx, canaryID)
+	_, err := x.run(ctx, id)
 	return err
 }

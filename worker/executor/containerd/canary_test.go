@@ -71,3 +71,24 @@ func TestCanaryIgnoresFailuresThatAreNotTheNodes(t *testing.T) {
 		}
 	}
 }
+
+func TestCanarySkipsAnIDWithALeftoverBundle(t *testing.T) {
+	var n canaryID
+	var tried []string
+	errBroken := errors.New("runc is broken")
+	test := func(id string) error {
+		tried = append(tried, id)
+		if id == tried[0] {
+			return errors.New("mkdir /run/" + id + ": file exists")
+		}
+		return errBroken
+	}
+	for range 2 {
+		if err := n.use(test); !errors.Is(err, errBroken) {
+			t.Errorf("got %v, want the failure with a usable ID", err)
+		}
+	}
+	if len(tried) != 3 || tried[1] != tried[2] {
+		t.Errorf("tried %q, want one skipped ID, and then the same ID twice", tried)
+	}
+}

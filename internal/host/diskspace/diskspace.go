@@ -19,8 +19,11 @@ const (
 	inodesPercent, maxInodes = 5, 100_000
 )
 
-// RunFloor and RunInodeFloor are the free bytes and inodes of the run directory that the start of a container needs.
-const RunFloor, RunInodeFloor = 128 << 10, 32
+// The free bytes and inodes of the run directory that the start of a container needs.
+const (
+	RunFloor      = 128 << 10
+	RunInodeFloor = 32
+)
 
 // ErrRunDirFull is part of the error of a process that could not be started while the run directory was full.
 var ErrRunDirFull = errors.New("the run directory is full")

@@ -25,9 +25,11 @@ const (
 	TestServiceLabel = "muster.backup.test.service"
 )
 
-// Off disables the feature of BackupLabel, StandbyLabel, FailoverAfterLabel or TestLabel. Auto lets the leader select the
-// node of StandbyLabel, unless a node has that name.
-const Off, Auto = "off", "auto"
+// Off disables the feature of BackupLabel, StandbyLabel, FailoverAfterLabel or TestLabel.
+const Off = "off"
+
+// Auto lets the leader select the node of StandbyLabel, unless a node has that name.
+const Auto = "auto"
 
 // IsSetting reports whether a label is one of the settings, or a misspelling that [Parse] rejects.
 func IsSetting(key string) bool {

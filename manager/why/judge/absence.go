@@ -31,6 +31,21 @@ func isExpectedBack(n *clusterpb.Node, now time.Time) bool {
 	return announcedStop(n) != nil && now.Sub(n.GetStatus().GetSince().AsTime()).Abs() < rebootTime
 }
 
+// awaitsPlacement reports whether the service still serves, and a node has just returned that may still take the task that
+// has been waiting since the given time.
+func (c *Case) awaitsPlacement(waiting time.Time) bool {
+	const placementTime = 20 * time.Second
+	var serves, returned bool
+	for t := range c.state.TasksOf(c.service.GetId()) {
+		serves = serves || lifecycle.Serving(t)
+	}
+	for n := range c.state.Nodes() {
+		since := n.GetStatus().GetSince().AsTime()
+		returned = returned || !lifecycle.Down(n) && since.After(waiting) && c.now.Sub(since) < placementTime
+	}
+	return serves && returned
+}
+
 // awaitsReturn reports whether the service still serves, and has lost a task with a node that is expected back.
 func (c *Case) awaitsReturn() bool {
 	var serves, lost bool

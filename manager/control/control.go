@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -32,9 +33,9 @@ type Controller struct {
 	// returns a delay, Plan is called again after that delay, even if nothing changes.
 	Plan func(s *state.State, key string, now time.Time) (changes []*raftpb.Change, again time.Duration)
 
-	// Observe is optional. It receives each state that Plan may be called with, and the objects that have changed since
-	// the previous one. It may maintain a cache for Plan, which must decide the same without it.
-	Observe func(s *state.State, changed map[state.Ref]struct{})
+	// Observe is optional. It receives each state that Plan may be called with, as a difference from the previous one.
+	// It may maintain a cache for Plan, which must decide the same without it.
+	Observe func(Delta)
 
 	backlog atomic.Int64
 }
@@ -59,7 +60,14 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 		}
 	}
 
-	catchUp := func() *state.State { return queueChangedKeys(loops, sub) }
+	seen := state.NewState()
+	catchUp := func() *state.State {
+		st, refs := sub.TakeState()
+		observe(controllers, seen, st, refs)
+		queueChangedKeys(loops, st, refs)
+		seen = st
+		return st
+	}
 	for {
 		for _, l := range loops {
 			if err := l.turn(ctx, catchUp); err != nil {
@@ -75,14 +83,18 @@ func Run(ctx context.Context, store Store, log *slog.Logger, controllers ...*Con
 	}
 }
 
-// queueChangedKeys queues the keys that the pending changes affect, and returns the state after those changes.
-func queueChangedKeys(loops []*loop, sub *raftstore.Subscription) *state.State {
-	st, refs := sub.TakeState()
-	for _, l := range loops {
-		if l.Observe != nil {
-			l.Observe(st, refs)
+// observe passes the difference between two states to the controllers that keep a cache.
+func observe(controllers []*Controller, before, after *state.State, refs map[state.Ref]struct{}) {
+	delta := sync.OnceValue(func() Delta { return NewDelta(before, after, refs) })
+	for _, c := range controllers {
+		if c.Observe != nil {
+			c.Observe(delta())
 		}
 	}
+}
+
+// queueChangedKeys queues the keys that the changed objects affect.
+func queueChangedKeys(loops []*loop, st *state.State, refs map[state.Ref]struct{}) {
 	for ref := range refs {
 		for _, l := range loops {
 			for _, k := range l.KeysOf(st, ref) {
@@ -90,7 +102,6 @@ func queueChangedKeys(loops []*loop, sub *raftstore.Subscription) *state.State {
 			}
 		}
 	}
-	return st
 }
 
 // untilDue returns how long until the earliest key is due.

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/task/pacing"
+	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
@@ -39,32 +40,33 @@ func (c *Cache) Of(s *state.State, serviceID string) *Slots {
 }
 
 // Observe implements control.Controller.Observe.
-func (c *Cache) Observe(s *state.State, changed map[state.Ref]struct{}) {
-	if c.state == nil || c.state.Cluster() != s.Cluster() {
-		c.state, c.services = s, make(map[string]*Slots)
+func (c *Cache) Observe(d control.Delta) {
+	if c.state != d.Before || d.Before.Cluster() != d.After.Cluster() {
+		c.services = make(map[string]*Slots)
 	}
-	for ref := range changed {
-		switch slots := c.services[ref.Owner]; {
-		case ref.Kind == state.KindTask && slots != nil:
-			old, _ := c.state.Task(ref.ID)
-			now, _ := s.Task(ref.ID)
-			slots.replace(old, now)
+	c.state = d.After
+	for _, t := range d.Tasks {
+		if slots := c.services[cmp.Or(t.After, t.Before).GetServiceId()]; slots != nil {
+			slots.replace(t.Before, t.After)
+		}
+	}
+	for ref := range d.Refs {
+		switch {
 		case ref.Kind == state.KindService && c.services[ref.ID] != nil:
-			c.observeService(s, ref.ID)
+			c.observeService(d, ref.ID)
 		case ref.Kind == state.KindNode:
-			for t := range s.TasksOn(ref.ID) {
+			for t := range d.After.TasksOn(ref.ID) {
 				if own := c.services[t.GetServiceId()]; own != nil {
 					own.Set(t.GetSlot(), None)
 				}
 			}
 		}
 	}
-	c.state = s
 }
 
-func (c *Cache) observeService(s *state.State, id string) {
-	old, _ := c.state.Service(id)
-	now, _ := s.Service(id)
+func (c *Cache) observeService(d control.Delta, id string) {
+	old, _ := d.Before.Service(id)
+	now, _ := d.After.Service(id)
 	if !pacing.SameButProgress(old, now) {
 		delete(c.services, id)
 		return
@@ -96,12 +98,9 @@ type markedSlot struct {
 	mark  Mark
 }
 
-// replace records a change of a task. Either version may be nil. A task never moves to another slot.
+// replace records a change of a task. One version may be nil. A task never moves to another slot.
 func (m *Slots) replace(old, now *clusterpb.Task) {
 	t := cmp.Or(now, old)
-	if t == nil {
-		return
-	}
 	m.Set(t.GetSlot(), None)
 	own := &(*m)[t.GetSlot()]
 	i, found := slices.BinarySearchFunc(own.tasks, t, func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetId(), b.GetId()) })

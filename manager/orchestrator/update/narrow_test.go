@@ -43,7 +43,7 @@ func (o *observers) observe(now *state.State) {
 		}
 	}
 	for _, c := range o.controllers {
-		c.Observe(now, changed)
+		c.Observe(control.NewDelta(o.seen, now, changed))
 	}
 	o.seen = now
 }

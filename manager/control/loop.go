@@ -100,8 +100,9 @@ func (l *loop) turn(ctx context.Context, catchUp func() *state.State) error {
 			continue
 		}
 		*left.of(large) -= len(changes)
-		l.large[key] = true
-		if len(changes) < size {
+		if len(changes) >= size {
+			l.large[key] = true
+		} else {
 			delete(l.large, key)
 		}
 		if len(changes) == 0 {

@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/manager/allocator"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -47,7 +46,7 @@ func BenchmarkPlan(b *testing.B) {
 		b.Run(fmt.Sprintf("%dnodes/%dservices/%dtasks/%s/apply=%v", size.nodes, size.services, size.tasks, size.requests, size.apply), func(b *testing.B) {
 			s := populate(b, size.nodes, size.services, size.tasks, size.placement)
 			for b.Loop() {
-				changes, _ := plan(s, pendingGroups(s), allocator.New(), math.MaxInt, time.Unix(1e9, 0))
+				changes, _ := plan(s, pendingGroups(s), newCaches(), math.MaxInt, time.Unix(1e9, 0))
 				if len(changes) != size.tasks {
 					b.Fatalf("%d changes, want %d", len(changes), size.tasks)
 				}
@@ -82,7 +81,7 @@ func BenchmarkPreempt(b *testing.B) {
 	}
 	s := apply(b, populate(b, nodes, 0, 0, nil), changes)
 	for b.Loop() {
-		if changes, _ := plan(s, pendingGroups(s), allocator.New(), math.MaxInt, time.Unix(1e9, 0)); len(changes) != 2*high {
+		if changes, _ := plan(s, pendingGroups(s), newCaches(), math.MaxInt, time.Unix(1e9, 0)); len(changes) != 2*high {
 			b.Fatalf("%d changes, want a victim and a reason for each of %d tasks", len(changes), high)
 		}
 	}

@@ -64,6 +64,11 @@ type host struct {
 
 // newCluster builds the snapshot. It visits every node, but only the tasks that matter to the groups.
 func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
+	return newClusterFrom(new(censusCache), s, groups, now)
+}
+
+// newClusterFrom is like newCluster, but does not visit the tasks of the services in the cache.
+func newClusterFrom(cache *censusCache, s *state.State, groups []*group, now time.Time) *cluster {
 	c := &cluster{
 		byID: make(map[string]*host, state.NodeCount(s)), copies: make(map[string]map[*host]int),
 		task: s.Task, service: s.Service, volume: s.Volume, failureLimit: failureLimit, data: make(map[string]*split.Service),
@@ -89,20 +94,30 @@ func newCluster(s *state.State, groups []*group, now time.Time) *cluster {
 			}
 		}
 	}
-	for service, copies := range c.copies {
-		for t := range s.TasksOf(service) {
-			switch h := c.byID[t.GetNodeId()]; {
-			case h == nil:
-			case lifecycle.Ended(t.GetStatus().GetState()):
-				countFailure(t, h, byService[service], now)
-			case t.GetDesired() <= lifecycle.Running:
-				copies[h]++
-				c.countOutgoing(t, -1)
-			}
-		}
+	for service := range c.copies {
+		c.count(service, cache.of(s, service, now), byService[service])
 	}
 	c.addNeighbors(s)
 	return c
+}
+
+// count records a service's copies on each node, and the recent failures of its groups.
+func (c *cluster) count(service string, tasks *census, groups []*group) {
+	for id, n := range tasks.copies {
+		if h := c.byID[id]; h != nil {
+			c.copies[service][h] += n
+		}
+	}
+	for _, t := range tasks.held {
+		if c.byID[t.GetNodeId()] != nil {
+			c.countOutgoing(t, -1)
+		}
+	}
+	for _, t := range tasks.failed {
+		if h := c.byID[t.GetNodeId()]; h != nil {
+			countFailure(t, h, groups)
+		}
+	}
 }
 
 // emptyHost returns a node without any tasks.
@@ -158,13 +173,9 @@ func (c *cluster) copiesOf(service string) map[*host]int {
 	return c.copies[service]
 }
 
-// countFailure counts an exited task against its node, if the task has failed recently.
-func countFailure(t *clusterpb.Task, h *host, groups []*group, now time.Time) {
+// countFailure counts a recently failed task against its node.
+func countFailure(t *clusterpb.Task, h *host, groups []*group) {
 	observed := t.GetStatus().GetState()
-	if !lifecycle.IsFailure(observed) || lifecycle.Asked(t) ||
-		now.Sub(t.GetStatus().GetAppliedAt().AsTime()) > failureWindow {
-		return
-	}
 	weight := 1
 	// A single rejection reaches the limit, because its cause is often on the node, such as a missing bind source.
 	// So does a lack of space, which the node may not have reported yet.

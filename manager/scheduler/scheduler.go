@@ -35,21 +35,30 @@ func ControllerSince(s *state.State, elected time.Time) *control.Controller {
 }
 
 func newController(start coldStart) *control.Controller {
-	addresses := allocator.New()
+	cache := newCaches()
 	return &control.Controller{
-		Name:   "scheduler",
-		Keys:   func(*state.State) []string { return []string{onlyKey} },
-		KeysOf: keysOf,
+		Name:    "scheduler",
+		Keys:    func(*state.State) []string { return []string{onlyKey} },
+		KeysOf:  keysOf,
+		Observe: cache.censuses.observe,
 		Plan: func(s *state.State, _ string, now time.Time) ([]*raftpb.Change, time.Duration) {
 			groups, left := pendingGroups(s), start.remaining(s, now)
 			if left > 0 { // a task that is bound to its node gains nothing by waiting
 				groups = slices.DeleteFunc(groups, func(g *group) bool { return !g.global && !g.resumes })
 			}
-			changes, again := plan(s, groups, addresses, passLimit(s, groups), now)
+			changes, again := plan(s, groups, cache, passLimit(s, groups), now)
 			return changes, min(cmp.Or(again, left), cmp.Or(left, again))
 		},
 	}
 }
+
+// caches is what the scheduler keeps between passes.
+type caches struct {
+	addresses *allocator.Allocator
+	censuses  *censusCache
+}
+
+func newCaches() caches { return caches{allocator.New(), new(censusCache)} }
 
 // keysOf triggers the scheduler when tasks are pending and the change may affect their placement. A new task is
 // relevant, and so is any change to an object other than a task. A change to an existing task is relevant if the task
@@ -68,12 +77,12 @@ func keysOf(s *state.State, ref state.Ref) []string {
 }
 
 // plan places the pending tasks, one priority after the other. limit is the size of each quota.
-func plan(s *state.State, pending []*group, addresses *allocator.Allocator, limit int, now time.Time) (changes []*raftpb.Change, again time.Duration) {
+func plan(s *state.State, pending []*group, cache caches, limit int, now time.Time) (changes []*raftpb.Change, again time.Duration) {
 	groups, changes, again := unblocked(s, pending, now)
 	if len(groups) == 0 {
 		return changes, again
 	}
-	c, free := newCluster(s, groups, now), addresses.On(s)
+	c, free := newClusterFrom(cache.censuses, s, groups, now), cache.addresses.On(s)
 	p := newPreemption(s, c)
 	small, large := setQuotas(groups, limit)
 	for _, level := range byPriority(groups) {

@@ -41,16 +41,17 @@ func ControllerSince(id func() string, elected time.Time) *control.Controller {
 			p.haltsPods = feature.PodTermination.In(s.Cluster())
 			p.marks, p.limit = cache.Of(s, key), math.MaxInt
 			tasks, steady := p.marks.Unmarked()
-			unmarked := slot.Group(slices.Values(tasks))
-			p.narrowed = steady > 0 && hasAllSlots(svc, unmarked, steady)
-			if !p.narrowed {
-				tasks = slices.Collect(s.TasksOf(key))
+			slots := slot.Group(slices.Values(tasks))
+			if steady > 0 && !mayOmit(svc, slots, steady) {
+				tasks, steady = slices.Collect(s.TasksOf(key)), 0
+				slots = slot.Group(slices.Values(tasks))
 			}
-			splits := maySplit(svc, steady+len(unmarked))
+			p.omitted = steady
+			splits := maySplit(svc, steady+len(slots))
 			if splits {
 				p.limit = clustersize.Batch(nodes)
 			}
-			changes := p.plan(tasks)
+			changes := p.plan(tasks, slots)
 			if splits {
 				changes = changes[:clustersize.Portion(len(changes), nodes)]
 			}
@@ -68,9 +69,9 @@ type planner struct {
 	paths func() reachability.Paths
 	// haltsPods is set if the nodes apply kubepod.SurvivesShutdown.
 	haltsPods bool
-	// marks has the slots that stay steady. narrowed is set if the plan omits their tasks.
-	marks    *slotcache.Slots
-	narrowed bool
+	// marks has the slots that stay steady. omitted is their number if the plan omits them, and 0 otherwise.
+	marks   *slotcache.Slots
+	omitted int
 	// limit is the maximum number of slots to add.
 	limit int
 
@@ -85,16 +86,22 @@ func maySplit(svc *clusterpb.Service, slots int) bool {
 	return rollout.IsOver(svc.GetUpdate().GetState()) && !scalesDown
 }
 
-// hasAllSlots reports whether a service needs no slot added or removed, given a number of steady slots and the others.
-func hasAllSlots(svc *clusterpb.Service, slots []slot.Slot, steady int) bool {
-	replicas := spec.Replicas(svc.GetSpec())
-	isSurplus := func(s slot.Slot) bool { return spec.IsOrdered(svc.GetSpec()) && s.Number > replicas }
-	return !spec.IsGlobal(svc.GetSpec()) && steady+len(slots) == int(replicas) && !slices.ContainsFunc(slots, isSurplus)
+// mayOmit reports whether a plan can do without a number of steady slots, given the other slots. That is the case if no
+// slot must be removed, and if the missing ones simply get the current spec.
+func mayOmit(svc *clusterpb.Service, slots []slot.Slot, steady int) bool {
+	replicas, isOrdered := spec.Replicas(svc.GetSpec()), spec.IsOrdered(svc.GetSpec())
+	switch missing := int(replicas) - steady - len(slots); {
+	case spec.IsGlobal(svc.GetSpec()) || missing < 0:
+		return false
+	case missing > 0:
+		return !isOrdered && rollout.IsOver(svc.GetUpdate().GetState())
+	}
+	return !isOrdered || !slices.ContainsFunc(slots, func(s slot.Slot) bool { return s.Number > replicas })
 }
 
 // plan returns the changes that give the service its desired slots, each with one task that should
 // run.
-func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
+func (p planner) plan(tasks []*clusterpb.Task, slots []slot.Slot) (changes []*raftpb.Change) {
 	for _, t := range tasks {
 		if lifecycle.Wanted(t) && slot.Obsolete(p.svc, t) {
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "it was created while its service was blocked"))
@@ -105,12 +112,11 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	if len(changes) > 0 {
 		return changes // the next plan refills the slots
 	}
-	slots := slot.Group(slices.Values(tasks))
 	if p.svc.GetSpec().GetOrphaned() && !p.svc.GetPausedToZero() {
 		return p.keepOrphans(slots)
 	}
-	if p.narrowed {
-		return p.reconcileSlots(slots)
+	if p.omitted > 0 {
+		return append(p.reconcileSlots(slots), p.addBesideOmitted(slots)...)
 	}
 	gone, missing := slot.Differ(p.svc, slots, p.nodes)
 	left := make(map[uint32]bool, len(gone))
@@ -140,6 +146,21 @@ func (p planner) plan(tasks []*clusterpb.Task) (changes []*raftpb.Change) {
 	changes = append(changes, p.reconcileSlots(slots)...)
 	for _, s := range missing[:min(p.limit, len(missing))] {
 		changes = append(changes, state.CreateTask(s.From.Task(p.id(), s.Slot, p.now)))
+	}
+	return changes
+}
+
+// addBesideOmitted creates the missing slots. As in [slot.Differ], they get the lowest free numbers.
+func (p planner) addBesideOmitted(slots []slot.Slot) (changes []*raftpb.Change) {
+	missing := min(p.limit, int(spec.Replicas(p.svc.GetSpec()))-p.omitted-len(slots))
+	taken := make(map[uint32]bool, len(slots))
+	for _, s := range slots {
+		taken[s.Number] = true
+	}
+	for number := uint32(1); len(changes) < missing; number++ {
+		if !p.marks.Marked(number) && !taken[number] {
+			changes = append(changes, state.CreateTask(slot.Current(p.svc).Task(p.id(), slot.Slot{Number: number}, p.now)))
+		}
 	}
 	return changes
 }

@@ -110,14 +110,14 @@ func TestPlan(t *testing.T) {
 			svc := w.Service("web")
 			p := planner{svc: svc, nodes: w.State, dates: slot.NewDates(svc, w.State.Node), paths: reachability.Lazy(w.State.Nodes()), id: w.ID, now: w.Now}
 			p.marks, p.limit = new(slotcache.Slots), 1000
-			changes := p.plan(slices.Collect(w.State.TasksOf("web")))
+			changes := p.plan(slices.Collect(w.State.TasksOf("web")), slot.Group(w.State.TasksOf("web")))
 			if got := format(changes); got != tt.want {
 				t.Errorf("plan(%d replicas, %q) = %q, want %q", tt.replicas, tt.have, got, tt.want)
 			}
 			// Planning again after the changes are applied must yield nothing.
 			w.Apply(changes...)
 			p.marks = new(slotcache.Slots)
-			if again := p.plan(slices.Collect(w.State.TasksOf("web"))); again != nil {
+			if again := p.plan(slices.Collect(w.State.TasksOf("web")), slot.Group(w.State.TasksOf("web"))); again != nil {
 				t.Errorf("planning again gave %q, want nothing", format(again))
 			}
 		})

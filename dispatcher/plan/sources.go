@@ -60,7 +60,8 @@ func indexHolders(lists map[string][]holder) map[string]holders {
 // gets a different sample.
 func (h holders) after(nodeID string) (sample []holder) {
 	start, _ := slices.BinarySearchFunc(h.all, nodeID, func(h holder, id string) int { return cmp.Compare(h.nodeID, id) })
-	for i := range min(len(h.all), maxCandidates) {
+	sample = make([]holder, 0, min(len(h.all), maxCandidates))
+	for i := range cap(sample) {
 		if other := h.all[(start+i)%len(h.all)]; other.nodeID != nodeID {
 			sample = append(sample, other)
 		}

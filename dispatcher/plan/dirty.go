@@ -117,7 +117,7 @@ func (d *dirtySet) task(ref state.Ref, p *Plan, now View, eitherInMesh func(b, t
 		return
 	}
 	inMesh := eitherInMesh(b, t)
-	if inMesh {
+	if inMesh && (!isHistory(b) || !isHistory(t)) {
 		d.services[ref.Owner] = struct{}{}
 	}
 	either := cmp.Or(t, b)

@@ -92,6 +92,19 @@ func TestStep(t *testing.T) {
 	}
 }
 
+func TestHistoryRebuildsNoService(t *testing.T) {
+	w := stepWorld(t)
+	w.apply(taskIs("a", lifecycle.Failed), state.SetDesired("a", lifecycle.Shutdown, ""))
+	before := w.plan
+	w.apply(state.DeleteTask("a"), state.SetDesired("b", lifecycle.Shutdown, ""))
+	for task, want := range map[string]int{"a": 0, "b": 1} {
+		d := before.dirtyOf(map[state.Ref]struct{}{{Kind: state.KindTask, ID: task, Owner: "web"}: {}}, w.st)
+		if len(d.services) != want {
+			t.Errorf("the change of task %s rebuilds the services %v, want %d", task, d.services, want)
+		}
+	}
+}
+
 // TestRefresh checks that a refreshed set equals a new one if the node's own tasks did not change.
 func TestRefresh(t *testing.T) {
 	w := stepWorld(t)

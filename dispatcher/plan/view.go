@@ -31,8 +31,11 @@ type View interface {
 // stateOf returns the state behind a view. View is a stable interface, so it has no methods for the kinds of objects
 // that were added later. For a View that is not a *state.State, stateOf returns an empty state.
 func stateOf(v View) *state.State {
-	if s, ok := v.(*state.State); ok {
-		return s
+	switch v := v.(type) {
+	case *state.State:
+		return v
+	case currentView:
+		return stateOf(v.View)
 	}
 	return state.NewState()
 }

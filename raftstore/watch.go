@@ -85,6 +85,9 @@ func (f *FSM) publish(refs []state.Ref) {
 func (s *Subscription) add(refs []state.Ref) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(s.dirty) == 0 && len(refs) > 0 && s.match(refs[0]) {
+		s.dirty = make(map[state.Ref]struct{}, len(refs)) // a map that grows leaves its own size in garbage
+	}
 	for _, r := range refs {
 		if s.match(r) {
 			s.dirty[r] = struct{}{}

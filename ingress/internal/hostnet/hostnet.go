@@ -51,7 +51,7 @@ func List(k *kernel.Handle) ([]Network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	routes, err := kernel.ListRoutes(k)
+	routes, err := kernel.ListForeignRoutes(k)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func List(k *kernel.Handle) ([]Network, error) {
 		list = append(list, Network{Prefix: cidr.FromIPNet(a.IPNet), Device: names[a.LinkIndex], Own: true})
 	}
 	for _, r := range routes {
-		if r.Kind == unix.RTN_UNICAST && r.Protocol != reserved.RouteProtocol {
+		if r.Kind == unix.RTN_UNICAST {
 			list = append(list, Network{Prefix: r.Dst, Device: names[r.Link]})
 		}
 	}

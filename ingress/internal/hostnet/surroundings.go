@@ -6,7 +6,6 @@ import (
 
 	"github.com/muster/muster/ingress/dns/upstream"
 	"github.com/muster/muster/ingress/internal/kernel"
-	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 const (
@@ -32,11 +31,9 @@ func Survey(k *kernel.Handle) (s Surroundings, err error) {
 	if s.Networks, err = List(k); err != nil {
 		return s, err
 	}
-	routes, err := kernel.ListRoutes(k)
+	routes, err := kernel.ListForeignRoutes(k)
 	for _, r := range routes {
-		if r.Protocol != reserved.RouteProtocol {
-			s.Servers = append(s.Servers, r.Via)
-		}
+		s.Servers = append(s.Servers, r.Via)
 	}
 	for _, server := range upstream.HostServers() {
 		s.Servers = append(s.Servers, server.Addr().Unmap())

@@ -24,8 +24,8 @@ import (
 type Handle struct {
 	Netlink *netlink.Handle
 	IPv6    bool // the kernel and the overlay devices support IPv6
-	// routes caches all routes as of the first lookup; see ListRoutes.
-	routes []ListedRoute
+	// routes and foreignRoutes cache the routes as of the first lookup; see ListRoutes.
+	routes, foreignRoutes []ListedRoute
 }
 
 // Open returns a handle for the network namespace of the calling thread.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/ingress/dump"
 	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
 )
 
 // ListedRoute is a route from a kernel dump, regardless of its owner.
@@ -21,25 +22,34 @@ type ListedRoute struct {
 
 // ListRoutes lists the routes of all tables. The result is cached for one reconciliation pass, because the list is
 // long: it has a route for every task in the cluster.
-func ListRoutes(k *Handle) ([]ListedRoute, error) {
-	if k.routes != nil {
-		return k.routes, nil
+func ListRoutes(k *Handle) ([]ListedRoute, error) { return listRoutes(&k.routes, true) }
+
+// ListForeignRoutes is like ListRoutes, but omits the data plane's own routes. Several checks of the host repeat it
+// every few seconds, and would otherwise decode and keep a route for every node and task.
+func ListForeignRoutes(k *Handle) ([]ListedRoute, error) { return listRoutes(&k.foreignRoutes, false) }
+
+func listRoutes(cache *[]ListedRoute, withOwn bool) ([]ListedRoute, error) {
+	if *cache != nil {
+		return *cache, nil
 	}
-	list, err := RetryDump(dumpRoutes)
+	list, err := RetryDump(func() ([]ListedRoute, error) { return dumpRoutes(withOwn) })
 	if err != nil {
 		return nil, fmt.Errorf("list routes: %w", err)
 	}
-	k.routes = list
+	*cache = list
 	return list, nil
 }
 
-func dumpRoutes() (list []ListedRoute, err error) {
+func dumpRoutes(withOwn bool) (list []ListedRoute, err error) {
 	c, err := dump.Dial(unix.NETLINK_ROUTE)
 	if err != nil {
 		return nil, err
 	}
 	defer c.Close()
 	interrupted, err := c.Each(unix.RTM_GETROUTE, make([]byte, unix.SizeofRtMsg), func(_ uint16, data []byte) {
+		if !withOwn && len(data) >= unix.SizeofRtMsg && data[5] == reserved.RouteProtocol { // rtm_protocol
+			return
+		}
 		if r, ok := ParseRoute(data); ok {
 			list = append(list, r)
 		}

@@ -71,6 +71,8 @@ type Cluster struct {
 	slots   sync.Map // slotKey to runningTask
 
 	handshakes *semaphore.Weighted
+	// largeSubnets counts the subnets that Expose has chosen.
+	largeSubnets int
 
 	mu        sync.Mutex
 	deploying map[string]*deployment // by service name

@@ -63,7 +63,13 @@ func (c *Cluster) Deploy(services, replicas, inFlight int, edit func(*clusterpb.
 // Expose gives a service a port in the routing mesh and a new network. Pass it to Deploy.
 func (c *Cluster) Expose(s *clusterpb.ServiceSpec) {
 	c.tb.Helper()
-	_, err := c.api.Networks().CreateNetwork(c.tb.Context(), &controlpb.CreateNetworkRequest{Spec: &clusterpb.NetworkSpec{Name: s.GetName()}})
+	const defaultSubnet = 250 // addresses
+	network := &clusterpb.NetworkSpec{Name: s.GetName()}
+	if s.GetReplicated().GetReplicas() > defaultSubnet {
+		network.Subnets = []*clusterpb.SubnetSpec{{Subnet: fmt.Sprintf("172.%d.0.0/16", 20+c.largeSubnets)}}
+		c.largeSubnets++
+	}
+	_, err := c.api.Networks().CreateNetwork(c.tb.Context(), &controlpb.CreateNetworkRequest{Spec: network})
 	c.must(err)
 	s.Task.Networks = []*clusterpb.AttachmentSpec{{Network: s.GetName()}}
 	s.Ports = []*clusterpb.Port{{Protocol: clusterpb.Port_PROTOCOL_TCP, Mode: clusterpb.Port_MODE_INGRESS, Target: 80}}

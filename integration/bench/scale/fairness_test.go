@@ -2,13 +2,10 @@ package scale
 
 import (
 	"cmp"
-	"runtime/debug"
 	"slices"
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/muster/muster/integration/internal/simulated"
 )
 
 const loadedWorkers = 500
@@ -24,8 +21,7 @@ func BenchmarkSmallStart(b *testing.B) {
 
 func benchmarkSmallStart(b *testing.B, services, replicas int) {
 	b.Helper()
-	defer debug.SetGCPercent(debug.SetGCPercent(150)) // leave the CPUs to the managers
-	c := simulated.Start(b, largeCluster)
+	c := workload{workers: loadedWorkers}.start(b)
 	c.Grow(loadedWorkers)
 	var (
 		mu   sync.Mutex

@@ -16,6 +16,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 func parse[M proto.Message](t testing.TB, m M, text string) M {
@@ -138,6 +139,19 @@ func TestFilter(t *testing.T) {
 	for _, terms := range []string{"user", "user=", "colour=red", "result=fine", "method=demote", strings.Repeat("user=a ", 101)} {
 		if _, err := ParseFilter(strings.Fields(terms)); !errdefs.IsInvalidArgument(err) {
 			t.Errorf("%q: %v", terms, err)
+		}
+	}
+}
+
+func TestFilterFindsTheImagesOfABuild(t *testing.T) {
+	build := &standalonepb.UseBuilderRequest{Names: []string{"docker.io/library/app:latest", "example.com/team/app:2"}}
+	r := &auditpb.Record{Request: Request(build)}
+	for name, want := range map[string]bool{
+		"app": true, "app:latest": true, "docker.io/library/app:latest": true, "example.com/team/app:2": true,
+		"app:2": false, "example.com/team/app": false, "ap": false,
+	} {
+		if f, err := ParseFilter([]string{"object=" + name}); err != nil || f.Match(r) != want {
+			t.Errorf("%s: %v; want %t", name, err, want)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/image"
 )
 
 // maxFilters limits the number of filters, and thus the work per record that one reader can cause.
@@ -45,6 +46,9 @@ func ParseFilter(terms []string) (Filter, error) {
 			return Filter{}, fmt.Errorf("filter %s: must be an API method name as shown in audit records, such as UpdateNode: %w", text.Quote(term), errdefs.ErrInvalidArgument)
 		}
 		f.values[key] = append(f.values[key], value)
+		if ref, err := image.Parse(value); key == "object" && err == nil && !ref.IsPinned() {
+			f.values[key] = append(f.values[key], ref.Name()) // a request may have an image's full name
+		}
 	}
 	return f, nil
 }
@@ -107,9 +111,18 @@ func mentionsObject(r *auditpb.Record, want string) bool {
 		}
 	}
 	for _, value := range r.GetRequest() {
-		if value == want {
+		if value == want || slices.Contains(elementsOf(value), want) {
 			return true
 		}
 	}
 	return false
+}
+
+// elementsOf returns the elements of a recorded value, or nil if it is not a list.
+func elementsOf(value string) []string {
+	list, isList := strings.CutPrefix(value, "[")
+	if !isList {
+		return nil
+	}
+	return strings.Fields(strings.TrimSuffix(list, "]"))
 }

@@ -19,12 +19,21 @@ import (
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// buildImages runs "muster compose build" on the files. stdin is the content of the file "-".
-func buildImages(ctx context.Context, env *command.Env, files *compose.Options, stdin []byte) error {
+// buildImages runs "muster compose build" on the files. stdin is the content of the file "-". A quiet build
+// shows its progress only if it fails.
+func buildImages(ctx context.Context, env *command.Env, files *compose.Options, stdin []byte, quiet bool) error {
 	args := slices.Concat([]string{"compose", "--project-name", strings.ToLower(files.Name)},
 		repeatFlag("--file", files.Files), repeatFlag("--env-file", files.EnvFiles), repeatFlag("--profile", files.Profiles), []string{"build"})
 	// Progress goes to standard error, because scripts read the deploy's output.
-	err := delegate.Compose.Run(ctx, env, delegate.Streams{In: bytes.NewReader(stdin), Out: env.Err, Err: env.Err}, args...)
+	var withheld bytes.Buffer
+	progress := env.Err
+	if quiet {
+		progress = &withheld
+	}
+	err := delegate.Compose.Run(ctx, env, delegate.Streams{In: bytes.NewReader(stdin), Out: progress, Err: progress}, args...)
+	if err != nil {
+		_, _ = withheld.WriteTo(env.Err) // the build's error matters more
+	}
 	if _, failed := errors.AsType[*command.StatusError](err); failed {
 		return cmp.Or(ctx.Err(), errors.New("the build failed; the stack was not changed"))
 	}

@@ -31,6 +31,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 			}
 			ctx, releaseImages := context.WithCancel(cmd.Context())
 			defer releaseImages()
+			from.quiet = opts.Quiet
 			loaded, err := from.load(ctx, env, args[0])
 			if err != nil {
 				return err

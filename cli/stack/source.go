@@ -67,7 +67,7 @@ type source struct {
 	files        *compose.Options
 	prune        bool
 	registryAuth bool
-	build        bool // only "deploy" has the flag
+	build, quiet bool // only "deploy" has the flags
 	resolve      controlpb.ResolveImages
 }
 
@@ -104,7 +104,7 @@ func (s *source) load(ctx context.Context, env *command.Env, name string) (*comp
 		return nil, err
 	}
 	loaded.Built = nil // errors must not recommend --build
-	return loaded, buildImages(ctx, env, s.files, stdin.Bytes())
+	return loaded, buildImages(ctx, env, s.files, stdin.Bytes(), s.quiet)
 }
 
 // apply completes request from the files and the flags, and sends it. The managers' error and warnings are reworded to

@@ -271,6 +271,17 @@ func TestDeployStopsWhenTheBuildFails(t *testing.T) {
 	}
 }
 
+func TestQuietDeployShowsOnlyAFailedBuild(t *testing.T) {
+	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { standalonepb.RegisterImageHoldServiceServer(r, imageHolds{}) })
+	for status, shown := range map[string]bool{"0": false, "3": true} {
+		installHelpers(t, "echo step one; echo step two >&2; exit "+status)
+		r := daemon.RunWith(t, "services: {web: {build: .}}\n", "stack", "deploy", "--build", "--quiet", "-c", "-", "shop")
+		if strings.Contains(r.Err, "step one") != shown || strings.Contains(r.Err, "step two") != shown {
+			t.Errorf("after a build with status %s: %+v", status, r)
+		}
+	}
+}
+
 // noCluster is the user service of a node outside a cluster.
 type noCluster struct {
 	accesspb.UnimplementedUserServiceServer

@@ -106,7 +106,7 @@ func compressGzip(_ context.Context, to io.Writer, from io.Reader) error {
 
 // compressZstd runs the zstd command, because the Go library has no long-distance matching. See ../DESIGN.md.
 func compressZstd(ctx context.Context, to io.Writer, from io.Reader) error {
-	cmd := exec.CommandContext(ctx, "zstd", "-6", "-T4", "--long=27", "--zstd=ldmMinMatch=32,ldmHashLog=22")
+	cmd := exec.CommandContext(ctx, "zstd", "-10", "-T4", "--long=27", "--zstd=ldmMinMatch=32,ldmHashLog=22")
 	cmd.Stdin, cmd.Stdout = from, to
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("run zstd: %w", err)

@@ -113,11 +113,11 @@ func (d *dirtySet) task(ref state.Ref, p *Plan, now View, eitherInMesh func(b, t
 	d.nodes[ref.Node] = struct{}{}
 	b, _ := p.view.Task(ref.ID)
 	t, _ := now.Task(ref.ID)
-	if b == nil && t == nil {
+	if isHistory(b) && isHistory(t) {
 		return
 	}
 	inMesh := eitherInMesh(b, t)
-	if inMesh && (!isHistory(b) || !isHistory(t)) {
+	if inMesh {
 		d.services[ref.Owner] = struct{}{}
 	}
 	either := cmp.Or(t, b)

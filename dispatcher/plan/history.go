@@ -8,7 +8,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-// isHistory reports whether a task is missing, or has ended and should not run. No service of the mesh lists such a task.
+// isHistory reports whether a task is missing, or has ended and should not run. Such a task affects no other node.
 func isHistory(t *clusterpb.Task) bool {
 	return t == nil || lifecycle.Ended(t.GetStatus().GetState()) && t.GetDesired() > lifecycle.Running
 }

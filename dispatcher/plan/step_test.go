@@ -99,8 +99,8 @@ func TestHistoryRebuildsNoService(t *testing.T) {
 	w.apply(state.DeleteTask("a"), state.SetDesired("b", lifecycle.Shutdown, ""))
 	for task, want := range map[string]int{"a": 0, "b": 1} {
 		d := before.dirtyOf(map[state.Ref]struct{}{{Kind: state.KindTask, ID: task, Owner: "web"}: {}}, w.st)
-		if len(d.services) != want {
-			t.Errorf("the change of task %s rebuilds the services %v, want %d", task, d.services, want)
+		if len(d.services) != want || len(d.peers) > want {
+			t.Errorf("the change of task %s rebuilds the services %v and the peers %v", task, d.services, d.peers)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func ListDevices(k *kernel.Handle) (Devices, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list addresses: %w", err)
 	}
-	routes, err := kernel.ListRoutes(k)
+	routes, err := kernel.ListForeignRoutes(k)
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package audit
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -119,10 +120,15 @@ func mentionsObject(r *auditpb.Record, want string) bool {
 }
 
 // elementsOf returns the elements of a recorded value, or nil if it is not a list.
-func elementsOf(value string) []string {
+func elementsOf(value string) (elements []string) {
 	list, isList := strings.CutPrefix(value, "[")
-	if !isList {
-		return nil
+	for list = strings.TrimSuffix(list, "]"); isList && list != ""; {
+		element, rest, _ := strings.Cut(list, " ")
+		if quoted, err := strconv.QuotedPrefix(list); err == nil {
+			element, _ = strconv.Unquote(quoted) // QuotedPrefix has checked the syntax
+			rest = strings.TrimPrefix(list[len(quoted):], " ")
+		}
+		elements, list = append(elements, element), rest
 	}
-	return strings.Fields(strings.TrimSuffix(list, "]"))
+	return elements
 }

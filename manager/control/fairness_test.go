@@ -149,6 +149,42 @@ func TestSmallServicesDoNotStarveLargeOnes(t *testing.T) {
 	})
 }
 
+func TestObserveGetsEveryChangeOfATask(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSlowStore(t)
+		s.addNode(t, 1<<20)
+		s.addService(t, "web", 1200, 0)
+		var last *state.State
+		known := make(map[string]*clusterpb.Task)
+		observer := &control.Controller{
+			Keys: func(*state.State) []string { return nil }, KeysOf: func(*state.State, state.Ref) []string { return nil },
+			Observe: func(d control.Delta) {
+				if last != nil && d.Before != last {
+					t.Errorf("the delta starts at index %d, want %d", d.Before.Index, last.Index)
+				}
+				last = d.After
+				for taskID, c := range d.Tasks {
+					if c.Before != known[taskID] {
+						t.Errorf("task %s was %v, want %v", taskID, c.Before, known[taskID])
+					}
+					known[taskID] = c.After
+				}
+			},
+		}
+		if err := run(t, s, func() { time.Sleep(time.Minute) }, fill.Controller(id.New), scheduler.Controller(), observer); err != nil {
+			t.Fatal(err)
+		}
+		for task := range s.State().Tasks() {
+			if known[task.GetId()] != task {
+				t.Fatalf("the last change of task %s was not observed", task.GetId())
+			}
+		}
+		if len(known) != 1200 {
+			t.Errorf("observed %d tasks", len(known))
+		}
+	})
+}
+
 func TestBatchesFollowPriorities(t *testing.T) {
 	for _, pending := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

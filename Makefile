@@ -381,7 +381,7 @@ bench: setup-bench build ## Measure the figures that the README and docs/referen
 
 .PHONY: bench-scale
 bench-scale: setup build ## Measure clusters of up to 5,000 simulated nodes and of 100 daemons. Needs root and about 32 GB of memory.
-	go test -vet=off -run '^$$' -bench . -benchtime 1x -timeout 2h ./integration/bench/scale
+	go test -vet=off -run '^$$' -bench . -benchtime 1x -timeout 3h ./integration/bench/scale
 
 .PHONY: bench-peers
 bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, Kubernetes or release 0.4.0, and print the ratios.

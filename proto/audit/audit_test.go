@@ -144,11 +144,11 @@ func TestFilter(t *testing.T) {
 }
 
 func TestFilterFindsTheImagesOfABuild(t *testing.T) {
-	build := &standalonepb.UseBuilderRequest{Names: []string{"docker.io/library/app:latest", "not a name", "example.com/team/app:2"}}
+	build := &standalonepb.UseBuilderRequest{Names: []string{"docker.io/library/app:latest", "web", "example.com/team/app:2"}}
 	r := &auditpb.Record{Request: Request(build)}
 	for name, want := range map[string]bool{
 		"app": true, "app:latest": true, "docker.io/library/app:latest": true, "example.com/team/app:2": true,
-		"app:2": false, "example.com/team/app": false, "ap": false, "not a name": true, "a": false,
+		"app:2": false, "example.com/team/app": false, "ap": false, "web": false,
 	} {
 		if f, err := ParseFilter([]string{"object=" + name}); err != nil || f.Match(r) != want {
 			t.Errorf("%s: %v; want %t", name, err, want)

@@ -3,7 +3,6 @@ package audit
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -27,7 +26,11 @@ func FilterKeys() []string {
 // Filter selects records. The zero value selects all. For each key in the filter, a record must match at least one of
 // the key's values. A gap record stands in for missing records, which might have matched the filter. A gap record
 // therefore matches every key except "result" and "node", which are checked as usual.
-type Filter struct{ values map[string][]string }
+type Filter struct {
+	values map[string][]string
+	// images has the full names of the objects that may be images.
+	images []string
+}
 
 // ParseFilter reads at most 100 terms of the form KEY=VALUE. Its error is an InvalidArgument.
 func ParseFilter(terms []string) (Filter, error) {
@@ -47,8 +50,8 @@ func ParseFilter(terms []string) (Filter, error) {
 			return Filter{}, fmt.Errorf("filter %s: must be an API method name as shown in audit records, such as UpdateNode: %w", text.Quote(term), errdefs.ErrInvalidArgument)
 		}
 		f.values[key] = append(f.values[key], value)
-		if ref, err := image.Parse(value); key == "object" && err == nil && !ref.IsPinned() {
-			f.values[key] = append(f.values[key], ref.Name()) // a request may have an image's full name
+		if ref, err := image.Parse(value); key == "object" && err == nil {
+			f.images = append(f.images, ref.Name())
 		}
 	}
 	return f, nil
@@ -73,11 +76,18 @@ func isMethod(name string) bool {
 // Match reports whether f selects r.
 func (f Filter) Match(r *auditpb.Record) bool {
 	for key, values := range f.values {
-		if !slices.ContainsFunc(values, func(want string) bool { return matches(r, key, want) }) {
+		found := slices.ContainsFunc(values, func(want string) bool { return matches(r, key, want) })
+		if !found && (key != "object" || !f.listsImage(r)) {
 			return false
 		}
 	}
 	return true
+}
+
+// listsImage reports whether one of the filter's images is among the names of a request, such as those of a build.
+func (f Filter) listsImage(r *auditpb.Record) bool {
+	names := strings.Fields(strings.Trim(r.GetRequest()["names"], "[]"))
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(f.images, name) })
 }
 
 func matches(r *auditpb.Record, key, want string) bool {
@@ -112,23 +122,9 @@ func mentionsObject(r *auditpb.Record, want string) bool {
 		}
 	}
 	for _, value := range r.GetRequest() {
-		if value == want || slices.Contains(elementsOf(value), want) {
+		if value == want {
 			return true
 		}
 	}
 	return false
-}
-
-// elementsOf returns the elements of a recorded value, or nil if it is not a list.
-func elementsOf(value string) (elements []string) {
-	list, isList := strings.CutPrefix(value, "[")
-	for list = strings.TrimSuffix(list, "]"); isList && list != ""; {
-		element, rest, _ := strings.Cut(list, " ")
-		if quoted, err := strconv.QuotedPrefix(list); err == nil {
-			element, _ = strconv.Unquote(quoted) // QuotedPrefix has checked the syntax
-			rest = strings.TrimPrefix(list[len(quoted):], " ")
-		}
-		elements, list = append(elements, element), rest
-	}
-	return elements
 }

@@ -71,6 +71,7 @@ func (m *machine) run(f func(context.Context) error) (stop func()) {
 
 func (m *machine) startTerm() {
 	m.stopped = m.run(func(ctx context.Context) error { return m.network.Serve(ctx, "m1", m.manager.Register) })
+	synctest.Wait() // a daemon that dials before the manager listens would back off
 }
 
 func (m *machine) start() {

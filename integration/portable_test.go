@@ -10,28 +10,38 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// TestClientIsPortable type-checks the client and its helper programs for macOS and Windows, and checks that the client
-// contains no part of the daemon.
-func TestClientIsPortable(t *testing.T) {
-	for goos, goarch := range map[string]string{"darwin": "arm64", "windows": "amd64"} {
-		t.Run(goos, func(t *testing.T) {
-			typeCheck(t, goos, goarch, "../gateway/kube", "./muster-kube")
-			typeCheck(t, goos, goarch, "../cmd/helpers", "./muster-container", "./muster-compose")
-			for pkg := range packages.Postorder(typeCheck(t, goos, goarch, "..", "./cmd/muster", "./client/...")) {
-				if dir, ours := strings.CutPrefix(pkg.PkgPath, "github.com/muster/muster/"); ours && within(dir, "daemon manager worker ingress raftstore") {
-					t.Errorf("the client imports %s", dir)
-				}
+// clientPlatforms maps the operating systems that have only a client to an architecture.
+var clientPlatforms = map[string]string{"darwin": "arm64", "windows": "amd64"}
+
+// TestClientContainsNoDaemon checks the imports of the client for macOS and Windows.
+func TestClientContainsNoDaemon(t *testing.T) {
+	for goos := range clientPlatforms {
+		for pkg := range packages.Postorder(loadFor(t, goos, 0, "..", "./cmd/muster", "./client/...")) {
+			if dir, ours := strings.CutPrefix(pkg.PkgPath, "github.com/muster/muster/"); ours && within(dir, "daemon manager worker ingress raftstore") {
+				t.Errorf("the client for %s imports %s", goos, dir)
 			}
+		}
+	}
+}
+
+// TestBulkClientIsPortable type-checks the client, its helper programs and all their libraries for macOS and Windows.
+func TestBulkClientIsPortable(t *testing.T) {
+	for goos := range clientPlatforms {
+		t.Run(goos, func(t *testing.T) {
+			loadFor(t, goos, packages.NeedTypes, "../gateway/kube", "./muster-kube")
+			loadFor(t, goos, packages.NeedTypes, "../cmd/helpers", "./muster-container", "./muster-compose")
+			loadFor(t, goos, packages.NeedTypes, "..", "./cmd/muster", "./client/...")
 		})
 	}
 }
 
-// typeCheck loads packages from source, because of NeedDeps, so nothing is compiled.
-func typeCheck(t *testing.T, goos, goarch, module string, patterns ...string) []*packages.Package {
+// loadFor loads packages for another operating system, and reports their errors. Because of NeedDeps, types are loaded
+// from source, so nothing is compiled.
+func loadFor(t *testing.T, goos string, mode packages.LoadMode, module string, patterns ...string) []*packages.Package {
 	t.Helper()
 	roots, err := packages.Load(&packages.Config{
-		Context: t.Context(), Dir: module, Env: append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0"),
-		Mode: packages.NeedName | packages.NeedTypes | packages.NeedImports | packages.NeedDeps,
+		Context: t.Context(), Dir: module, Env: append(os.Environ(), "GOOS="+goos, "GOARCH="+clientPlatforms[goos], "CGO_ENABLED=0"),
+		Mode: mode | packages.NeedName | packages.NeedImports | packages.NeedDeps,
 	}, patterns...)
 	if err != nil || len(roots) == 0 {
 		t.Fatalf("loaded %d packages: %v", len(roots), err)

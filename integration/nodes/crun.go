@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -33,29 +32,19 @@ func (r *Rack) useCrun() error {
 	var ns *os.File
 	test.Cleanup(func() { _ = ns.Close() })
 	r.mountNamespace = sync.OnceValues(func() (path string, err error) {
-		ns, err = r.newMountNamespace()
+		ns, err = newMountNamespace()
 		return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), ns.Fd()), err
 	})
 	return nil
 }
 
-func (r *Rack) newMountNamespace() (ns *os.File, err error) {
+func newMountNamespace() (ns *os.File, err error) {
 	err = thread.Disposable(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 			return fmt.Errorf("create a mount namespace: %w", err)
 		}
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return fmt.Errorf("make the mounts private: %w", err)
-		}
-		mounts, err := mountsBelow(os.TempDir())
-		if err != nil {
-			return err
-		}
-		for _, point := range mounts {
-			// These copies would keep the disks of other racks mounted. Their owners may remove them at any time.
-			if strings.HasPrefix(point, filepath.Join(os.TempDir(), "mn")) && !strings.HasPrefix(point, r.Dir+"/") {
-				_ = unix.Unmount(point, unix.MNT_DETACH)
-			}
 		}
 		if err := mountOnlyV1(); err != nil {
 			return fmt.Errorf("mount cgroup v1: %w", err)

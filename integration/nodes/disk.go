@@ -147,9 +147,16 @@ func (d *Disk) thawIfFrozen() error {
 	return nil
 }
 
-// awaitRelease waits until the kernel has released an unmounted disk. Until then, mounting the disk again is
-// not equivalent to a reboot.
-func (d *Disk) awaitRelease() error {
+// release waits until the kernel has released an unmounted disk. Until then, mounting the disk again is not equivalent
+// to a reboot. A mount namespace that another test created in the meantime has a copy of the mount. Removing the mount
+// point detaches all such copies; see mount_namespaces(7).
+func (d *Disk) release() error {
+	if d.size == 0 {
+		return nil
+	}
+	if err := os.Remove(d.point); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	return poll("the disk "+d.image+" to be released", diskTimeout, func() error {
 		files, err := filepath.Glob("/sys/block/loop*/loop/backing_file")
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -130,6 +131,30 @@ func TestPowerOffKeepsOnlySyncedData(t *testing.T) {
 		if err := n.Disk.Free(); err != nil && !errors.Is(err, os.ErrNotExist) {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestPowerOffReleasesDiskFromOtherMountNamespaces(t *testing.T) {
+	_, n := idleRackWithDisk(t)
+	// Like a container's root, this mount is in the run directory and uses the disk.
+	root := filepath.Join(n.RunDir(), "rootfs")
+	if err := os.Mkdir(root, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount(n.StateDir(), root, "", unix.MS_BIND, ""); err != nil {
+		t.Fatal(err)
+	}
+	other := exec.CommandContext(t.Context(), "unshare", "--mount", "sh", "-c", "echo; exec sleep 1d")
+	ready, err := other.StdoutPipe()
+	if err := errors.Join(err, other.Start()); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = other.Wait() }) // it is killed when the test ends
+	if _, err := ready.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.kill(); err != nil {
+		t.Error(err)
 	}
 }
 

@@ -58,8 +58,10 @@ func (n *Node) destroy() error {
 	if err != nil {
 		return err
 	}
-	var errs []error
-	errs = append(errs, unmountBelow(n.Dir), removeCgroups(n.Cgroup()), n.Disk.awaitRelease())
+	errs := []error{unmountBelow(n.Dir), removeCgroups(n.Cgroup())}
+	// The run directory goes first, because it has the mount points of overlays whose layers are on the disk.
+	errs = append(errs, os.RemoveAll(n.RunDir()))
+	errs = append(errs, n.Disk.release())
 	for _, s := range sockets {
 		if err := os.Remove(s); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
@@ -72,7 +74,7 @@ func (n *Node) destroy() error {
 		_, del := output(exec.Command("ip", "netns", "del", n.Namespace.Name))
 		errs = append(errs, del)
 	}
-	return errors.Join(append(errs, RouterOf(n).destroy(), os.RemoveAll(n.RunDir()))...)
+	return errors.Join(append(errs, RouterOf(n).destroy())...)
 }
 
 // Isolate cuts the node off from everything, silently, as a broken switch does.

@@ -21,10 +21,8 @@ import (
 // command line as its arguments, and the node's directory as $0.
 func startHost(t *testing.T, script string) (*fleet.Fleet, buildShell) {
 	t.Helper()
-	// Copies of other racks' mounts would keep their disks busy.
-	const release = `findmnt -rno TARGET | grep "^${0%/mn*}/mn" | xargs -r umount -lq || true` + "\n"
 	rack := nodes.Build(t, nodes.Config{Nodes: 1, Command: func(n *nodes.Node) []string {
-		return append([]string{"unshare", "--mount", "sh", "-ec", release + script, n.Dir}, nodes.DaemonCommand(n)...)
+		return append([]string{"unshare", "--mount", "sh", "-ec", script, n.Dir}, nodes.DaemonCommand(n)...)
 	}})
 	rack.Start()
 	return fleet.Of(rack, t), buildShell{dockerOn(t, rack.Nodes[0])}

@@ -35,7 +35,9 @@ func TestHostResources(t *testing.T) {
 		{"default reserve", `
 			all=$(awk '/MemTotal/ { print $2 - 1024 }' /proc/meminfo)
 			timeout 60 muster service create -q --name large --reserve-memory ${all}k --update-monitor 0s --stop-grace-period 1s busybox sleep 1d
-			muster service rm large`},
+			muster service rm large
+			# The next row needs a file system in which nothing frees space.
+			eventually sh -c 'test "$(ls -d $RUN/containerd/state/*/*/*/ | wc -l)" = 1'`},
 		{"run directory", `
 			muster service create -q --name checked --health-cmd true --health-interval 1s --health-retries 1 --update-monitor 0s busybox sleep 1d
 			task=$(running checked '{{.ID}}')

@@ -258,17 +258,27 @@ short-soak: setup-tests build
 
 IN_GUEST := go test -vet=off -count=1 -timeout 90m -v ./integration/nodes/vm
 
-.PHONY: test-vm test-vm-short test-vm-apt
-test-vm: export MUSTER_LONG := 1
-test-vm: test-vm-short test-vm-apt ## Install the .deb in an emulated Debian guest, and test it with systemd, ufw, firewalld and a second node. Needs root.
-	$(IN_GUEST) -run TestDebianResources
+VM_PARTS := test-vm-host test-vm-ssh test-vm-apt test-vm-resources
 
-test-vm-short: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-vm" that needs only the guest and ufw.
-	$(IN_GUEST) -run TestDebianHost
+.PHONY: test-vm test-vm-short $(VM_PARTS)
+test-vm: $(VM_PARTS) ## Install the .deb in an emulated Debian guest, and test it with systemd, ufw, firewalld and a second node. Needs root.
 
-test-vm-apt: setup-vm build $(PACKERS) $(TOOLS)/nfpm ## Run the part of "test-vm" that installs and upgrades from a signed repository.
+$(VM_PARTS): export MUSTER_LONG := 1
+test-vm-short $(VM_PARTS): setup-vm build $(PACKERS) $(TOOLS)/nfpm
+
+test-vm-short: ## Run the part of "test-vm" that needs only the guest and ufw.
+test-vm-short test-vm-host:
+	$(IN_GUEST) -run '^TestDebianHost$$'
+
+test-vm-ssh:
+	$(IN_GUEST) -run TestDebianHostOverSSH
+
+test-vm-apt: ## Run the part of "test-vm" that installs and upgrades from a signed repository.
 	@tools/setup --sign
 	$(IN_GUEST) -run TestDebianRepository
+
+test-vm-resources:
+	$(IN_GUEST) -run TestDebianResources
 
 .PHONY: test-debian13 test-arm64 test-wine
 test-debian13: setup-tests build $(PACKERS) $(TOOLS)/nfpm ## Run the main job in a Debian 13 guest that also runs Docker. Needs root.
@@ -350,7 +360,7 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 # Each part is a target of its own, and is meant to take less than an hour on two cores.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) kube-diff long-soak \
-	test-vm test-debian13 test-arm64 test-wine unit-arm64 fuzz
+	$(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
 
 .PHONY: long-tests long-packages long-soak $(LONG_SCENARIOS)
 long-tests: ## Run every test that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.

@@ -359,8 +359,8 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 
 # Each part is a target of its own, and is meant to take less than an hour on two cores.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
-LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) kube-diff long-soak \
-	$(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
+LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) no-false-findings quiet-night \
+	kube-diff long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
 
 .PHONY: long-tests long-packages long-soak $(LONG_SCENARIOS)
 long-tests: ## Run every test that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
@@ -373,8 +373,10 @@ long-packages: setup-tests build
 long-soak: setup-tests build
 	MUSTER_SOAK=15m $(ON_REAL_NODES) ./integration/nodes/soak
 
+# The two skipped tests last half an hour each, and are parts of their own.
 $(LONG_SCENARIOS): long-scenarios-%: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm
-	tests=$$(SHARD=$* tools/test-shard $(words $(LONG_SCENARIOS)) $(STORIES)); $(ON_REAL_NODES) -run "$$tests" $(STORIES)
+	tests=$$(SHARD=$* tools/test-shard $(words $(LONG_SCENARIOS)) $(STORIES)); \
+		$(ON_REAL_NODES) -run "$$tests" -skip '^Test(NoFalseFindings|QuietNight)$$' $(STORIES)
 
 .PHONY: fuzz
 fuzz: ## Fuzz every parser for FUZZTIME (10s) each.

@@ -104,10 +104,15 @@ func (s *scenario) install() {
 	s.must(strings.ReplaceAll(manual.Commands(s.t, installPage, "On Debian and Ubuntu"), "amd64", s.arch))
 }
 
+// reloadFirewalld makes the D-Bus call of "firewall-cmd --reload" without its fixed timeout of 25 s. On a slow host,
+// every reload in the guest exceeds that.
+const reloadFirewalld = "busctl --timeout=900 call org.fedoraproject.FirewallD1 /org/fedoraproject/FirewallD1 org.fedoraproject.FirewallD1 reload"
+
 // configureFirewall runs a firewall section of the install page. The commands are idempotent. They are retried, because
 // the emulated firewalld can be so slow that firewall-cmd times out.
 func (s *scenario) configureFirewall(heading string) {
-	s.await("exec >/dev/null; NODES="+s.second.Addr.String()+manual.Commands(s.t, installPage, heading), "")
+	commands := strings.ReplaceAll(manual.Commands(s.t, installPage, heading), "firewall-cmd --reload", reloadFirewalld)
+	s.await("exec >/dev/null; NODES="+s.second.Addr.String()+commands, "")
 }
 
 // checkClusterPortIsClosed proves that the firewall is active.

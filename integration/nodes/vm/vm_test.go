@@ -349,5 +349,5 @@ func (s *scenario) failToStart() {
 // muster's firewalld service.
 func (s *scenario) removePackage() {
 	s.must("dpkg --remove muster")
-	s.await("firewall-cmd --quiet --reload; firewall-cmd --list-rich-rules | grep -c muster", "1")
+	s.await(reloadFirewalld+"; firewall-cmd --list-rich-rules | grep -c muster", "1")
 }

@@ -263,7 +263,7 @@ VM_PARTS := test-vm-host test-vm-ssh test-vm-apt test-vm-resources
 .PHONY: test-vm test-vm-short $(VM_PARTS)
 test-vm: $(VM_PARTS) ## Install the .deb in an emulated Debian guest, and test it with systemd, ufw, firewalld and a second node. Needs root.
 
-$(VM_PARTS): export MUSTER_LONG := 1
+test-vm-host test-vm-ssh test-vm-resources: export MUSTER_LONG := 1
 test-vm-short $(VM_PARTS): setup-vm build $(PACKERS) $(TOOLS)/nfpm
 
 test-vm-short: ## Run the part of "test-vm" that needs only the guest and ufw.

@@ -147,9 +147,9 @@ func (d *Disk) thawIfFrozen() error {
 	return nil
 }
 
-// release waits until the kernel has released an unmounted disk. Until then, mounting the disk again is not equivalent
-// to a reboot. A mount namespace that another test created in the meantime has a copy of the mount. Removing the mount
-// point detaches all such copies; see mount_namespaces(7).
+// release removes the mount point of an unmounted disk, and waits until the kernel has released the disk. Until then,
+// mounting it again is not equivalent to a reboot. The removal detaches the copies of the mount in the mount namespaces
+// that other tests created while the disk was mounted; see mount_namespaces(7).
 func (d *Disk) release() error {
 	if d.size == 0 {
 		return nil

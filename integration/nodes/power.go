@@ -17,7 +17,7 @@ import (
 
 // Kill powers the node off. Its link goes silent, all its processes are killed immediately, and its
 // kernel state is lost. Only the state directory remains. A node with a [Disk] also loses the writes that are still
-// in the page cache. Start boots it again.
+// in the page cache, and has no state directory until Start boots it again.
 func (n *Node) Kill() {
 	n.rack.t.Helper()
 	if err := n.kill(); err != nil {
@@ -59,7 +59,7 @@ func (n *Node) destroy() error {
 		return err
 	}
 	errs := []error{unmountBelow(n.Dir), removeCgroups(n.Cgroup())}
-	// The run directory goes first, because it has the mount points of overlays whose layers are on the disk.
+	// Removing the run directory detaches the copies of its overlays in other mount namespaces. They use the disk.
 	errs = append(errs, os.RemoveAll(n.RunDir()))
 	errs = append(errs, n.Disk.release())
 	for _, s := range sockets {

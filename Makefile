@@ -360,18 +360,23 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 # Each part is a target of its own, and is meant to take less than an hour on two cores.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) no-false-findings quiet-night \
-	kube-diff long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
+	kube-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
 
-.PHONY: long-tests long-packages long-soak $(LONG_SCENARIOS)
+.PHONY: long-tests long-packages long-failovers long-soak $(LONG_SCENARIOS)
 long-tests: ## Run every test that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
 	$(MAKE) --keep-going $(or $(PARTS),$(LONG_PARTS))
 
-long-packages long-soak $(LONG_SCENARIOS): export MUSTER_LONG := 1
+long-packages long-failovers long-soak $(LONG_SCENARIOS): export MUSTER_LONG := 1
 long-packages: setup-tests build
 	$(GO_TEST) -count=1 -timeout 60m ./internal/volume/restic ./integration
 
+FAILOVER_TESTS := Fence|LeaseWithoutManagers
+long-failovers: setup-tests build
+	$(ON_REAL_NODES) -v -run '^Test($(FAILOVER_TESTS))$$' ./integration/nodes/soak
+
+# The skipped tests are in the parts "handover" and "long-failovers".
 long-soak: setup-tests build
-	MUSTER_SOAK=15m $(ON_REAL_NODES) ./integration/nodes/soak
+	MUSTER_SOAK=15m $(ON_REAL_NODES) -v -skip '^Test(Handover|$(FAILOVER_TESTS))$$' ./integration/nodes/soak
 
 # The two skipped tests last half an hour each, and are parts of their own.
 $(LONG_SCENARIOS): long-scenarios-%: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm

@@ -20,18 +20,19 @@ import (
 )
 
 // wellBehaved follows the builder's protocol, and counts its runs.
-const wellBehaved = `mkdir -p default; rm -f default/usage.pb; touch default/http.sock; echo >>../runs; echo ready; while read -r _; do :; done; touch default/usage.pb`
+const wellBehaved = `mkdir -p state/default run/default; rm -f state/default/usage.pb; touch run/default/http.sock
+echo >>runs; echo ready; while read -r _; do :; done; touch state/default/usage.pb`
 
 // newService returns a service whose builder is a shell script, and a function that counts the script's runs.
 func newService(t *testing.T, script string, idle time.Duration) (s *Service, runs func() int) {
 	t.Helper()
 	dir := t.TempDir()
-	binary, state := filepath.Join(dir, "builder"), filepath.Join(dir, "state")
-	if err := os.WriteFile(binary, fmt.Appendf(nil, "#!/bin/sh\nmkdir -p '%s'; cd '%[1]s'\n%s\n", state, script), 0o700); err != nil {
+	binary, state, run := filepath.Join(dir, "builder"), filepath.Join(dir, "state"), filepath.Join(dir, "run")
+	if err := os.WriteFile(binary, fmt.Appendf(nil, "#!/bin/sh\ncd '%s'\n%s\n", dir, script), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s = New(Config{
-		Builder: buildconfig.Config{StateDir: state, RunDir: state}, Idle: idle, Log: slog.New(slog.DiscardHandler),
+		Builder: buildconfig.Config{StateDir: state, RunDir: run}, Idle: idle, Log: slog.New(slog.DiscardHandler),
 		Locate: func(string) (string, error) { return binary, nil },
 	})
 	t.Cleanup(s.Close)

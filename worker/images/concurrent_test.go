@@ -3,6 +3,7 @@ package images_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -69,7 +70,10 @@ func TestConcurrentTransfersUnpackEachLayerOnce(t *testing.T) {
 func TestPrefetchOfABuiltImage(t *testing.T) {
 	builder := store(t, nil)
 	dgst := load(t, builder, "web:1", sample(t))
-	s := store(t, func(c *images.Config) { c.Fetcher = peerFetcher(dial(t, builder)) })
+	s := store(t, func(c *images.Config) {
+		c.Fetcher = peerFetcher(dial(t, builder))
+		c.Log = slog.New(slog.NewTextHandler(t.Output(), nil)) // a failed prefetch is only logged
+	})
 	name := "web:1@" + dgst
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -74,7 +74,8 @@ func store(t *testing.T, change func(*images.Config)) *images.Store {
 	if err := containerd.Ready(ctx, c, 30*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	cfg := images.Config{Client: c, Namespace: containerd.Namespace, CertsDir: filepath.Join(dir, "certs.d"), Stall: 2 * time.Second}
+	// A busy host must not look like a stalled peer or registry. A test of a stall sets a shorter timeout.
+	cfg := images.Config{Client: c, Namespace: containerd.Namespace, CertsDir: filepath.Join(dir, "certs.d"), Stall: time.Minute}
 	if change != nil {
 		change(&cfg)
 	}
@@ -460,7 +461,7 @@ func TestUnresponsiveRegistry(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
-	s := store(t, nil)
+	s := store(t, func(c *images.Config) { c.Stall = 2 * time.Second })
 	start := time.Now()
 	_, err = s.Ensure(t.Context(), l.Addr().String()+"/web:1", images.Source{}, "", quiet)
 	if err == nil || !strings.Contains(err.Error(), "nothing received for 2s") {
@@ -477,7 +478,7 @@ func TestCallerCancels(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = l.Close() })
-	s := store(t, func(c *images.Config) { c.Stall = time.Minute })
+	s := store(t, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	if _, err := s.Ensure(ctx, l.Addr().String()+"/web:1", images.Source{}, "", quiet); !errors.Is(err, context.DeadlineExceeded) {

@@ -79,7 +79,7 @@ func serveLayers(t *testing.T, layers int64, send func(w http.ResponseWriter, r 
 }
 
 func TestPullOverABadLink(t *testing.T) {
-	s := store(t, func(c *images.Config) { c.RegistryStall = time.Minute })
+	s := store(t, nil)
 	t.Run("three layers at a time", func(t *testing.T) {
 		var mu sync.Mutex
 		var active, most int
@@ -169,7 +169,7 @@ func TestThrottledRegistry(t *testing.T) {
 		distribution.ServeHTTP(w, r)
 	}))
 	defer limiter.Close()
-	ctx, s := t.Context(), store(t, func(c *images.Config) { c.RegistryStall = time.Minute })
+	ctx, s := t.Context(), store(t, nil)
 	image := limiter.Listener.Addr().String() + "/web:1"
 	loaded := must(s.Load(ctx, bytes.NewReader(archive(t, image, sample(t))), quiet))
 	if _, err := images.Push(ctx, s, &controlpb.PushImageRequest{Image: image}, quiet); err != nil {

@@ -109,7 +109,7 @@ setup-bench: setup-tests ## Also fetch Caddy, which the benchmarks compare muste
 setup-vm: ## Install QEMU, and build the Debian guest of "test-vm" into .cache.
 	@tools/setup --vm
 	@tools/setup-vm bookworm amd64 ufw firewalld sudo apt
-	@[ "$${MUSTER_LONG:-}" != 1 ] || tools/unpack-debian13 .cache/debian13-crun crun libc6 libyajl2
+	@tools/unpack-debian13 .cache/debian13-crun crun libc6 libyajl2
 
 .PHONY: clean
 clean: ## Remove everything that was built.
@@ -357,14 +357,15 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 	MUSTER_TEST_SEED=$(SEED) MUSTER_SCHEDULES=$(or $(SCHEDULES),1000) \
 		$(GO_TEST) -count=$(or $(COUNT),1) -timeout 12h -v ./integration/faults
 
-# Each part is a target of its own, and is meant to take less than an hour on two cores.
+# Each part is a target of its own, and is meant to take less than an hour on two cores. With CI=true, a missing
+# prerequisite fails a test instead of skipping it.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) no-false-findings quiet-night \
 	kube-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
 
 .PHONY: long-tests long-packages long-failovers long-soak $(LONG_SCENARIOS)
 long-tests: ## Run every test that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
-	$(MAKE) --keep-going $(or $(PARTS),$(LONG_PARTS))
+	CI=true $(MAKE) --keep-going $(or $(PARTS),$(LONG_PARTS))
 
 long-packages long-failovers long-soak $(LONG_SCENARIOS): export MUSTER_LONG := 1
 long-packages: setup-tests build

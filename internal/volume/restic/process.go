@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -56,7 +55,7 @@ func (r *repository) run(ctx context.Context, c command) error {
 		return err
 	}
 	defer os.RemoveAll(tmp)
-	cache, stall := filepath.Join(r.program.dir, "cache"), r.program.stall
+	cache, stall := r.program.cacheDir(), r.program.stall
 	if c.privateCache {
 		cache = tmp
 	}

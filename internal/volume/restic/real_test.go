@@ -158,6 +158,27 @@ func TestRepositoryLifecycle(t *testing.T) {
 	f.sh(`test ! -e "$REPO/config"; ls "$REPO"/keys/*`)
 }
 
+// restic does not sync its cache. After a power cut, a file can be empty or contain only zeros.
+func TestDamagedCache(t *testing.T) {
+	for name, damage := range map[string]string{"empty": `truncate -s 0 "$file"`, "zeros": `shred -n 0 -zx "$file"`} {
+		t.Run(name, func(t *testing.T) {
+			f := withRestic(t)
+			damageCache := func() { f.sh(`for file in $(find "$1/cache" -type f); do `+damage+`; done; test -n "$file"`, f.dir) }
+			first := f.mustBackup()
+			damageCache()
+			restored, err := f.restore(first)
+			f.must(err)
+			f.sh(`cmp "$1/rows" "$DATA/rows"`, restored)
+			damageCache()
+			second := f.mustBackup()
+			damageCache()
+			f.must(f.Prune(t.Context(), f.repo, []string{first.GetId()}))
+			damageCache()
+			f.expectOnly(second)
+		})
+	}
+}
+
 func TestDamagedRepository(t *testing.T) {
 	needs.Long(t)
 	f := withRestic(t)

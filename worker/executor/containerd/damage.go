@@ -15,8 +15,10 @@ import (
 
 // The directories of containerd's plugins, below its root.
 const (
-	metadataDir    = "io.containerd.metadata.v1.bolt"
-	snapshotterDir = "io.containerd.snapshotter.v1.overlayfs"
+	contentDir       = "io.containerd.content.v1.content"
+	introspectionDir = "io.containerd.grpc.v1.introspection"
+	metadataDir      = "io.containerd.metadata.v1.bolt"
+	snapshotterDir   = "io.containerd.snapshotter.v1.overlayfs"
 )
 
 // databases returns the paths of the bbolt files in which containerd records images, containers and snapshots.

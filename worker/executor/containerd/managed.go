@@ -62,7 +62,7 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	m.child = supervise.New(supervise.Config{
 		Name:    "containerd",
 		Command: []string{program, "--config", config},
-		Check:   m.checkDatabases,
+		Check:   m.beforeStart,
 		// BinDir comes first in PATH, so the bundled shim and runc take precedence over the host's. GOGC=50 reduces
 		// containerd's memory use by a fifth, and costs no CPU time while containerd is idle.
 		Env:    []string{"PATH=" + cfg.BinDir + ":" + os.Getenv("PATH"), "GOGC=50"},
@@ -71,6 +71,12 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 		Log:     cfg.Log,
 	})
 	return m, nil
+}
+
+// beforeStart runs before each start of containerd, but not when the daemon takes over a running one.
+func (m *Managed) beforeStart() error {
+	m.removeUnsynced()
+	return m.checkDatabases()
 }
 
 // Address is the path of containerd's socket.

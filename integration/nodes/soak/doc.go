@@ -7,8 +7,8 @@
 // acknowledged commit. Two servers never run on the volume, no server starts on an
 // empty volume without an explicit command, and no acknowledged row is missing.
 // The database moves between a service, a stack, a standalone container, a Compose
-// project, a Deployment and a StatefulSet. A failover or the restore of a snapshot may
-// lose only the rows that the old server acknowledged after the capture. In an automatic
+// project, a Deployment and a StatefulSet. A failover or the restore of a snapshot or a backup
+// may lose only the rows that the old server acknowledged after the capture. In an automatic
 // failover, the old server acknowledges no row after the new one has started.
 //
 // The rules of the operator's schedules in integration/faults apply here too. An update that has

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -29,10 +30,12 @@ func TestProtection(t *testing.T) {
 	}
 }
 
-// protectionActions use snapshots and standbys of the database's volume. Each leaves neither behind.
+// protectionActions use snapshots, backups and standbys of the database's volume. Each removes its snapshot, backup
+// schedule or standby.
 func protectionActions() []action {
 	return onDatabaseNode([]action{
 		{name: "restore a snapshot after a power cut", do: restoreSnapshot},
+		{name: "restore a backup after a power cut", do: restoreBackup},
 		{name: "move the volume to its standby", do: func(s *soak, n *nodes.Node) {
 			s.db.addStandby(s.other(n))
 			moveDatabase(s, n)
@@ -60,11 +63,36 @@ func protectionActions() []action {
 }
 
 func restoreSnapshot(s *soak, n *nodes.Node) {
-	d, by := s.db, s.manager(n)
+	by, volume := s.manager(n), s.db.volume()
+	s.db.restoreAfterPowerCut(
+		func() { by.MustMuster("volume", "snapshot", "create", "--name", "soak", volume) },
+		func() { by.MustMuster("volume", "snapshot", "restore", "--force", volume, "soak") },
+	)
+	by.MustMuster("volume", "snapshot", "rm", volume, "soak")
+}
+
+// restoreBackup uses a new destination, which all nodes share.
+func restoreBackup(s *soak, n *nodes.Node) {
+	by, volume, dir := s.manager(n), s.db.volume(), s.t.TempDir()
+	key := filepath.Join(dir, "key")
+	by.MustMuster("swarm", "backup", "keygen", key)
+	by.MustMuster("swarm", "backup", "schedule", "set", "-R", key+".pub", "--schedule", "@every 3650d", filepath.Join(dir, "backups"))
+	s.db.restoreAfterPowerCut(
+		func() { by.MustMuster("volume", "backups", "create", "--name", "soak", volume) },
+		func() { by.MustMuster("volume", "backups", "restore", "--force", volume, "soak") },
+	)
+	by.MustMuster("swarm", "backup", "schedule", "rm")
+}
+
+// restoreAfterPowerCut calls capture, cuts the power of the database's node, and calls restore. The database must then
+// have every row from before the capture, and lack a table from after it.
+func (d *database) restoreAfterPowerCut(capture, restore func()) {
+	d.s.t.Helper()
+	s, n := d.s, d.node
 	d.awaitCommit(d.commits.count())
 	requested := time.Now()
-	by.MustMuster("volume", "snapshot", "create", "--name", "soak", d.volume())
-	_, err := d.query(n, "create table after_snapshot ()")
+	capture()
+	_, err := d.query(n, "create table after_capture ()")
 	s.must(err)
 	n.Kill()
 	n.Start()
@@ -75,15 +103,14 @@ func restoreSnapshot(s *soak, n *nodes.Node) {
 	if d.workload.isStandalone() {
 		d.mustRun(d.workload.stop)
 	}
-	by.MustMuster("volume", "snapshot", "restore", "--force", d.volume(), "soak")
+	restore()
 	if d.workload.isStandalone() {
 		d.mustRun(d.workload.resume)
 	}
 	d.verify()
-	if tables, err := d.query(n, "select 1 from pg_tables where tablename = 'after_snapshot'"); err != nil || len(tables) > 0 {
-		s.t.Fatalf("the restore did not remove a table that is newer than the snapshot: %v", err)
+	if tables, err := d.query(n, "select 1 from pg_tables where tablename = 'after_capture'"); err != nil || len(tables) > 0 {
+		s.t.Fatalf("the restore did not remove a table that is newer than the capture: %v", err)
 	}
-	by.MustMuster("volume", "snapshot", "rm", d.volume(), "soak")
 }
 
 // addStandby waits for a full and an incremental round, and returns at a random point of the next interval.

@@ -66,7 +66,7 @@ func TestSoak(t *testing.T) {
 	t.Logf("to reproduce: MUSTER_SEED=%d MUSTER_SOAK=%s", seed, length)
 	s := start(t, rand.New(rand.NewPCG(seed, 0)))
 	s.serve()
-	// Even a short run applies each database action once. Snapshots and standbys are next, while time remains.
+	// Even a short run applies each database action once. The protection actions are next, while time remains.
 	left := s.shuffled(databaseActions(), harm)
 	required := len(left)
 	left = append(left, s.shuffled(protectionActions(), harm)...)

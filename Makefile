@@ -364,7 +364,7 @@ LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SC
 	kube-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
 
 .PHONY: long-tests long-packages long-failovers long-soak $(LONG_SCENARIOS)
-long-tests: ## Run every test that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
+long-tests: ## Run the tests that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
 	CI=true $(MAKE) --keep-going $(or $(PARTS),$(LONG_PARTS))
 
 long-packages long-failovers long-soak $(LONG_SCENARIOS): export MUSTER_LONG := 1

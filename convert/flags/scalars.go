@@ -143,7 +143,8 @@ func parseBytes(s string) (int64, error) {
 
 func parseSize(s string) (int64, error) {
 	n, err := units.RAMInBytes(s)
-	if err != nil || n < 0 {
+	// The library converts a float. An overflow gives a negative number on amd64, but the largest number on arm64.
+	if err != nil || n < 0 || n == math.MaxInt64 {
 		return 0, errorf("must be a size in bytes, or with a unit such as 512k, 64m or 2g")
 	}
 	return n, nil

@@ -195,13 +195,33 @@ check-timed: short-soak test-vm-short other-scenarios race-packages bulk
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	$(call in_each_module,$(PACKAGES) unit | xargs -r $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS))
+	$(call in_each_module,$(PACKAGES) unit | xargs -r $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)')
 
+# Debian 12's qemu-user has no openat2. Debian 13's is static, so it runs on any host.
+QEMU_USER := .cache/debian13-qemu
+$(QEMU_USER):
+	@tools/unpack-debian13 $@ qemu-user
+
+# qemu-user passes only some socket options to the kernel. These tests need TCP_INFO and IP_MTU, and those of
+# ingress/proxy need SO_ATTACH_REUSEPORT_CBPF.
+NOT_EMULATED := UnacknowledgedWriteIsNotDelivered|RouteToAddressBehindNATIsIgnored
+# These tests run install.sh, which selects the host's architecture instead of the emulated one.
+NOT_EMULATED := $(NOT_EMULATED)|PackedInstallationInstalls|FailedInstallationKeeps|ZstdTarballInstalls
 # Tests that start their own binary again also need qemu-aarch64 to be registered with binfmt_misc.
-.PHONY: unit-arm64
-unit-arm64: ## Run the unit tests for arm64 under qemu-user.
-	@tools/setup --qemu-user
-	GOARCH=arm64 $(MAKE) --no-print-directory unit UNIT_FLAGS='-exec qemu-aarch64 -timeout 2h'
+ON_ARM64 := env GOARCH=arm64 $(GO_TEST) -exec $(CURDIR)/$(QEMU_USER)/usr/bin/qemu-aarch64 -short -timeout 2h \
+	-skip '^Test(Bulk|Seeded|$(NOT_EMULATED))'
+# Under emulation, ./integration alone takes about an hour, so it runs in shards of its own.
+ARM64_SHARDS := unit-arm64-0 unit-arm64-1
+ARM64_PARTS := unit-arm64-packages $(ARM64_SHARDS)
+
+.PHONY: unit-arm64 $(ARM64_PARTS)
+unit-arm64: $(ARM64_PARTS) ## Run the unit tests for arm64 under qemu-user.
+
+unit-arm64-packages: $(QEMU_USER)
+	$(call in_each_module,$(PACKAGES) unit | sed -E '\%/(integration|ingress/proxy)$$%d' | xargs -r $(ON_ARM64))
+
+$(ARM64_SHARDS): unit-arm64-%: $(QEMU_USER)
+	tests=$$(SHARD=$* tools/test-shard $(words $(ARM64_SHARDS)) ./integration); $(ON_ARM64) -run "$$tests" ./integration
 
 # The race detector does not depend on parallel execution. With several threads, it crashes when two timers of a fake
 # clock fire at once: https://go.dev/issue/78156.
@@ -361,7 +381,7 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 # prerequisite fails a test instead of skipping it.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) no-false-findings quiet-night \
-	kube-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine unit-arm64 fuzz
+	kube-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine $(ARM64_PARTS) fuzz
 
 .PHONY: long-tests long-packages long-failovers long-soak $(LONG_SCENARIOS)
 long-tests: ## Run the tests that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.

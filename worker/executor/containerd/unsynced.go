@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 )
 
-// removeUnsynced removes the files that containerd does not sync, and cannot replace once a power cut has left zeros in
-// them. containerd must not be running. A failed removal is no reason to keep it from starting.
+// removeUnsynced removes the files that containerd writes without a sync, and cannot replace once a power cut has left
+// zeros in them. containerd must not be running. A failed removal does not prevent its start.
 func (m *Managed) removeUnsynced() {
 	// A damaged partial download would be resumed, and fail its digest check, until its lease expires after a day.
 	_ = os.RemoveAll(filepath.Join(m.root(), contentDir, "ingest"))

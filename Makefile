@@ -195,7 +195,7 @@ check-timed: short-soak test-vm-short other-scenarios race-packages bulk
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 .PHONY: unit
 unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	$(call in_each_module,$(PACKAGES) unit | xargs -r $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)')
+	$(call in_each_module,$(PACKAGES) unit | xargs -r $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS))
 
 # Debian 12's qemu-user has no openat2. Debian 13's is static, so it runs on any host.
 QEMU_USER := .cache/debian13-qemu

@@ -46,6 +46,28 @@ func TestOmittedStructsStayOmitted(t *testing.T) {
 	}
 }
 
+// Terraform sends an empty restart policy, and crashes if it reads one back.
+func TestEmptyRestartPolicyReadsBackAsInDocker(t *testing.T) {
+	for sent, stored := range map[string]string{
+		`{}`:                  `{"Condition":"any","MaxAttempts":0}`,
+		`{"MaxAttempts":0}`:   `{"Condition":"any","MaxAttempts":0}`,
+		`{"Condition":"any"}`: `{"Condition":"any","MaxAttempts":0}`,
+		`{"Delay":0}`:         `{"Condition":"any","Delay":0,"MaxAttempts":0}`,
+	} {
+		want := sparse(t, `,"RestartPolicy":`+stored+`}`)
+		svc, _ := created(sparse(t, `,"RestartPolicy":`+sent+`}`))
+		wantSameJSON(t, want, read(t, svc, false))
+		wantSameJSON(t, want.TaskTemplate, ShowTaskSpec(taskOf(svc), Networks{}, []*clusterpb.DockerForm{svc.GetDockerForm()}))
+
+		r := update(t, svc, want, latest)
+		if !spec.SameTask(svc.GetSpec().GetTask(), r.GetSpec().GetTask(), nil, nil) {
+			t.Errorf("%s: writing the spec back replaces tasks: %v", sent, r)
+		}
+		svc.Spec, svc.DockerForm = r.GetSpec(), r.GetDockerForm()
+		wantSameJSON(t, want, read(t, svc, false))
+	}
+}
+
 func TestDefaultsIncludeEmptyStructs(t *testing.T) {
 	svc, _ := created(sparse(t, `}`))
 	got := ShowService(svc, Networks{}, true)

@@ -196,6 +196,10 @@ func reservations(r *reader, requested swarm.Resources) *clusterpb.Resources {
 }
 
 func restartPolicy(r *reader, p swarm.RestartPolicy) *clusterpb.RestartPolicy {
+	// An empty policy reads back with the condition "any", and must mean the same when a client sends that back.
+	if p.Condition == swarm.RestartPolicyConditionAny && p.Delay == nil && p.Window == nil && orZero(p.MaxAttempts) == 0 {
+		return nil
+	}
 	return orNil(&clusterpb.RestartPolicy{
 		Condition:   enum[clusterpb.RestartPolicy_Condition](r, "RestartPolicy.Condition", p.Condition),
 		Delay:       optionalDuration(p.Delay),

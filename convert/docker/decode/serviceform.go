@@ -131,6 +131,9 @@ func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec 
 	if form.GetOmitPlatforms() && t.Placement != nil {
 		t.Placement.Platforms = nil
 	}
+	if p := t.RestartPolicy; p != nil { // Docker stores these two fields even if the request has an empty policy
+		p.Condition, p.MaxAttempts = cmp.Or(p.Condition, swarm.RestartPolicyConditionAny), cmp.Or(p.MaxAttempts, new(uint64))
+	}
 	t.ForceUpdate += form.GetForceUpdateOffset()
 	return shown
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/api/ingressview"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/network"
@@ -81,7 +82,11 @@ func NetworkForm(n Network, s *clusterpb.NetworkSpec) *clusterpb.DockerForm {
 	slices.SortStableFunc(shown.IPAM.Config, ipv4First)
 	// Every network has IPAM and ConfigFrom, even if the request omits them.
 	sent := mobynetwork.CreateRequest{Scope: n.Scope, Options: n.Options, IPAM: new(orZero(n.IPAM)), ConfigFrom: new(orZero(n.ConfigFrom))}
-	return orNil(&clusterpb.DockerForm{Fields: lostFields(sent, networkRequest(shown))})
+	fields := lostFields(sent, networkRequest(shown))
+	if n.Ingress && orZero(n.EnableIPv6) {
+		fields[ingressview.RequestedIPv6] = []byte("true")
+	}
+	return orNil(&clusterpb.DockerForm{Fields: fields})
 }
 
 // ShowNetwork returns n in Docker's format, without Services.

@@ -10,10 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/convert/docker"
+	"github.com/muster/muster/internal/api/ingressview"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
@@ -75,13 +74,7 @@ func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 	if t.GetRun() > 0 && out.Slot > 0 {
 		out.Slot--
 	}
-	// Every task is in the ingress network. Hide that attachment unless the task publishes an ingress
-	// port, because proxies and Prometheus would mistake its address for a reachable one.
-	if !slices.ContainsFunc(t.GetPorts(), port.IsMeshed) {
-		out.NetworksAttachments = slices.DeleteFunc(out.NetworksAttachments, func(a swarm.NetworkAttachment) bool {
-			return a.Network.ID == network.Ingress
-		})
-	}
+	out.NetworksAttachments = ingressview.Attachments(t, out.NetworksAttachments, networks.byID)
 	return out
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/api/ingressview"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	"github.com/muster/muster/proto/pod"
@@ -63,7 +64,9 @@ func (v reported) task() docker.Task {
 	for _, n := range v.GetNetworks() {
 		networks[n.GetId()] = n
 	}
-	return docker.TaskOf(v.GetTask(), networks)
+	out := docker.TaskOf(v.GetTask(), networks)
+	out.NetworksAttachments = ingressview.Attachments(v.GetTask(), out.NetworksAttachments, networks)
+	return out
 }
 
 // checkRunning rejects a container that is not running, with the message that tools match on.

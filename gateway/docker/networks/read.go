@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"net/netip"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -14,10 +15,12 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
+	"github.com/muster/muster/internal/api/ingressview"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
+	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
 func (a api) list(ctx context.Context, c *rest.Call) error {
@@ -32,7 +35,7 @@ func (a api) list(ctx context.Context, c *rest.Call) error {
 	}
 	all = slices.DeleteFunc(all, func(n catalog.Network) bool { return !filter.Selected(known, f, n) })
 	return rest.List(c, all, func(n catalog.Network) docker.Network {
-		shown := withAllocation(n.Docker())
+		shown := show(n)
 		clear(shown.Containers) // as in Docker, only inspect lists them
 		return shown
 	})
@@ -53,7 +56,7 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return rest.Missing(err, "network", c.Name)
 	}
-	shown := withAllocation(n.Docker())
+	shown := show(n)
 	if n.Bridge == nil || len(n.Users) > 0 {
 		tasks, err := a.networks.Tasks(ctx)
 		if err != nil {
@@ -75,31 +78,51 @@ func (a api) inspect(ctx context.Context, c *rest.Call) error {
 	return c.JSON(http.StatusOK, shown)
 }
 
-// withAllocation adds the fields that Swarm's allocator adds to an overlay network. Each subnet gets a gateway: by
-// default its first address, which is never allocated. IPAM options, if there are any, get the option for serial
-// allocation, which is muster's only order of allocation.
-func withAllocation(n docker.Network) docker.Network {
-	if n.Driver != docker.DriverOverlay {
-		return n
+// show returns n as dockerd would. Each subnet has a gateway: by default its first address, which is never allocated.
+// The exception is a bridge's subnet that was requested without a gateway. An overlay's IPAM options, if there are any,
+// get Swarm's option for serial allocation, which is muster's only order of allocation.
+func show(n catalog.Network) docker.Network {
+	out := n.Docker()
+	if ingressview.HidesIPv6(n.GetNetwork()) {
+		out.EnableIPv6 = false
+		out.IPAM.Config = slices.DeleteFunc(out.IPAM.Config, func(c mobynetwork.IPAMConfig) bool { return c.Subnet.Addr().Is6() })
 	}
-	if len(n.IPAM.Options) > 0 {
-		n.IPAM.Options["com.docker.network.ipam.serial"] = "true"
+	if out.Driver == docker.DriverOverlay && len(out.IPAM.Options) > 0 {
+		out.IPAM.Options["com.docker.network.ipam.serial"] = "true"
 	}
-	for i, config := range n.IPAM.Config {
+	for i := range out.IPAM.Config {
+		config := &out.IPAM.Config[i]
 		first := config.Subnet.Addr().Next()
-		if !config.Gateway.IsValid() && !slices.Contains(slices.Collect(maps.Values(config.AuxAddress)), first) {
-			n.IPAM.Config[i].Gateway = first
+		switch {
+		case omitsGateway(n, config.Subnet.String()):
+			config.Gateway = netip.Addr{}
+		case !config.Gateway.IsValid() && !slices.Contains(slices.Collect(maps.Values(config.AuxAddress)), first):
+			config.Gateway = first
 		}
 	}
-	return n
+	return out
+}
+
+// omitsGateway reports whether n is a bridge whose creator requested the subnet without a gateway.
+func omitsGateway(n catalog.Network, subnet string) bool {
+	if n.Bridge != nil {
+		return slices.ContainsFunc(n.Bridge.GetSpec().GetSubnets(), func(s *standalonepb.Subnet) bool {
+			return s.GetSubnet() == subnet && s.GetGateway() == ""
+		})
+	}
+	spec := n.GetNetwork().GetSpec()
+	return spec.GetLocal() && slices.ContainsFunc(spec.GetSubnets(), func(s *clusterpb.SubnetSpec) bool {
+		return s.GetSubnet() == subnet && !slices.Contains(slices.Collect(maps.Values(s.GetReserved())), docker.Gateway)
+	})
 }
 
 // endpoints returns the containers attached to n, keyed by ID.
 func endpoints(containers []*containerspb.Container, n *clusterpb.Network) map[string]mobynetwork.EndpointResource {
 	out := make(map[string]mobynetwork.EndpointResource)
+	byID := map[string]*clusterpb.Network{n.GetId(): n}
 	for _, c := range containers {
 		t := c.GetTask()
-		for _, a := range docker.TaskOf(t, map[string]*clusterpb.Network{n.GetId(): n}).NetworksAttachments {
+		for _, a := range ingressview.Attachments(t, docker.TaskOf(t, byID).NetworksAttachments, byID) {
 			if a.Network.ID != n.GetId() {
 				continue
 			}

@@ -88,6 +88,9 @@ func pretty(w io.Writer, u *clusterpb.User, now time.Time) {
 	line("Roles", access.FormatGrants(u))
 	for _, t := range u.GetTrusts() {
 		line("Trust", trust.Describe(t))
+		if warning := trust.Warning(t); warning != "" {
+			line("Warning", warning)
+		}
 	}
 	for _, c := range u.GetCredentials() {
 		line("Credential", access.DescribeCredential(c))

@@ -87,6 +87,9 @@ func newTrustListCommand(env *command.Env) *cobra.Command {
 		Rows: func(all []*clusterpb.User) (rows []render.Row) {
 			for _, u := range all {
 				for _, t := range u.GetTrusts() {
+					if warning := trust.Warning(t); warning != "" {
+						env.Warn("user " + u.GetName() + ", trust " + t.GetName() + ": " + warning)
+					}
 					rows = append(rows, render.Row{
 						"User": u.GetName(), "Name": t.GetName(), "Issuer": t.GetIssuer(), "TTL": trust.TTL(t).String(), "Claims": trust.FormatClaims(t),
 					})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"unicode"
@@ -13,25 +14,64 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// customerClaims returns the claims that identify a customer of a public service, or nil for other issuers. Names of
-// repositories and groups do not qualify, because another customer can register a name that was given up. Only the
-// host is compared, so that the spelling of the URL does not matter.
+// customerClaims returns the claims that identify a customer of a shared issuer, or nil for other issuers. Names of
+// repositories and groups qualify only if a token may have no ID, because another customer can register a name that
+// was given up. The spelling of the URL does not matter.
 func customerClaims(issuer string) []string {
-	switch strings.TrimPrefix(strings.TrimRight(strings.ToLower(hostOf(issuer)), "."), "www.") {
+	switch serviceOf(issuer) {
 	case "token.actions.githubusercontent.com":
 		return []string{"repository_id", "repository_owner_id"}
 	case "gitlab.com":
 		return []string{"project_id", "namespace_id"}
+	case "codeberg.org":
+		return []string{"sub", "repository", "repository_id", "repository_owner", "repository_owner_id"}
+	case "oidc.circleci.com":
+		return []string{"oidc.circleci.com/project-id", "oidc.circleci.com/org-id"}
 	case "agent.buildkite.com":
 		return []string{"pipeline_id", "organization_id"}
-	case "app.terraform.io", "app.eu.terraform.io":
-		return []string{"terraform_workspace_id", "terraform_organization_id"}
+	case "identity.depot.dev":
+		return []string{"repository_id", "repository_owner_id", "org_id"}
+	case "token.builds.bitrise.io":
+		return []string{"app_slug", "sub"}
 	case "oidc.codefresh.io":
 		return []string{"pipeline_id", "account_id"}
-	case "accounts.google.com":
+	case "app.terraform.io", "app.eu.terraform.io":
+		return []string{"terraform_workspace_id", "terraform_organization_id"}
+	case "scalr.io":
+		return []string{"scalr_workspace_id", "scalr_environment_id", "scalr_account_id"}
+	case "login.app.env0.com":
+		return []string{"projectId", "organizationId"}
+	case "api.pulumi.com":
+		return []string{"sub", "org"}
+	case "oidc.vercel.com":
+		return []string{"project_id", "owner_id"}
+	case "oidc.deno.com":
+		return []string{"app_id", "org_id"}
+	case "oidc.modal.com":
+		return []string{"app_id", "workspace_id"}
+	case "app.devin.ai":
+		return []string{"sub", "org_id"}
+	case "api.cursor.com", "api2.cursor.sh":
+		return []string{"sub", "team_id"}
+	case "accounts.google.com", "cognito-identity.amazonaws.com", "federation.namespaceapis.com", "issuer.enforce.dev",
+		"proidc.upbound.io", "studio.datachain.ai", "tokens.cloud.shisho.dev", "app.warp.dev":
 		return []string{"sub"}
 	}
 	return nil
+}
+
+// serviceOf returns the normalized host of an issuer, or "" for the issuer of one customer on a shared host.
+func serviceOf(issuer string) string {
+	u, err := url.Parse(issuer)
+	if err != nil {
+		return ""
+	}
+	host := strings.TrimPrefix(strings.TrimRight(strings.ToLower(u.Hostname()), "."), "www.")
+	pathNamesCustomer := host == "oidc.circleci.com" || host == "oidc.vercel.com"
+	if pathNamesCustomer && path.Clean("/"+u.Path) != "/" {
+		return ""
+	}
+	return host
 }
 
 func hostOf(issuer string) string {
@@ -49,18 +89,37 @@ func isCommon(claim string) bool {
 		"build_tag", "sha", "environment", "environment_protected", "deployment_tier", "event_name", "pipeline_source", "workflow",
 		"runner_environment", "repository_visibility", "project_visibility", "run_attempt", "run_number", "email_verified",
 		"job_workflow_ref", "job_workflow_sha", "job_source", "runner_id", "environment_action", "user_access_level",
+		"oidc.circleci.com/vcs-ref", "oidc.circleci.com/ssh-rerun",
 	}, claim)
+}
+
+// checkCustomer rejects a trust for a shared issuer that does not identify the customer. Such a trust can be stored, if
+// it was added before its issuer was known to be shared. It is then disabled, and so are its logins.
+func checkCustomer(t *clusterpb.Trust) error {
+	required := customerClaims(t.GetIssuer())
+	if required == nil || slices.ContainsFunc(required, func(name string) bool { return t.GetClaims()[name] != "" }) {
+		return nil
+	}
+	return errtext.Invalidf("all customers of %s share this issuer, so the trust needs the claim %s", hostOf(t.GetIssuer()), strings.Join(required, " or "))
+}
+
+// Warning explains why a stored trust is disabled, or returns "" if it works.
+func Warning(t *clusterpb.Trust) string {
+	if err := checkCustomer(t); err != nil {
+		return "the trust is disabled: " + errtext.Line(err) + `; an admin can replace it with "muster user trust rm" and "add"`
+	}
+	return ""
 }
 
 // checkSelective rejects a trust that would admit every project of its issuer.
 func checkSelective(t *clusterpb.Trust) error {
-	names, required := claimOrder(t), customerClaims(t.GetIssuer())
-	switch {
-	case strings.ContainsFunc(hostOf(t.GetIssuer()), func(r rune) bool { return r > unicode.MaxASCII }):
+	if strings.ContainsFunc(hostOf(t.GetIssuer()), func(r rune) bool { return r > unicode.MaxASCII }) {
 		return errtext.Invalidf("issuer %s: write its host name in ASCII", text.Quote(t.GetIssuer()))
-	case required != nil && (len(names) == 0 || !slices.Contains(required, names[0])):
-		return errtext.Invalidf("all customers of %s share this issuer, so the trust needs the claim %s", hostOf(t.GetIssuer()), strings.Join(required, " or "))
-	case len(names) == 0 || isCommon(names[0]):
+	}
+	if err := checkCustomer(t); err != nil {
+		return err
+	}
+	if names := claimOrder(t); len(names) == 0 || isCommon(names[0]) {
 		return errtext.Invalidf("the trust would admit every project of its issuer: add a claim that identifies yours, such as project_id, repository_id or sub")
 	}
 	return nil

@@ -13,6 +13,14 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
+// The reasons of the errors after which a job's client tries again. They are part of the API and never change.
+const (
+	// ReasonUsed means that the ID token is valid and matches a trust, but was used for an earlier login.
+	ReasonUsed = "ID_TOKEN_USED"
+	// ReasonIssuerDown means that a request from the leader to the issuer has failed, and may succeed later.
+	ReasonIssuerDown = "ISSUER_DOWN"
+)
+
 // maxUsedTokens limits the used tokens of one user that are still valid.
 const maxUsedTokens = 1024
 
@@ -50,4 +58,21 @@ func (t Token) Login(match Candidate, credentialID string, now time.Time) (*clus
 	}
 	u.UsedTokens = append(u.UsedTokens, t.used)
 	return u, nil
+}
+
+// CheckLogin returns Unauthenticated if a credential is a job's login that has expired, or whose trust is disabled.
+func CheckLogin(u *clusterpb.User, credentialID string, now time.Time) error {
+	login := access.Credential(u, credentialID)
+	i := indexOfTrust(u, login.GetTrust())
+	if i < 0 {
+		return nil
+	}
+	if warning := Warning(u.GetTrusts()[i]); warning != "" {
+		return rejectf("the login of user %s has ended, because %s", u.GetName(), warning)
+	}
+	if access.Expired(login, now) {
+		return rejectf("the login of user %s expired on %s: log in with a new ID token, or have an admin raise the --ttl of trust %s",
+			u.GetName(), login.GetExpiresAt().AsTime().Format(time.RFC3339), login.GetTrust())
+	}
+	return nil
 }

@@ -32,18 +32,25 @@ func Candidates(users iter.Seq[*clusterpb.User], issuer string) (found []Candida
 func (t Token) Match(candidates []Candidate, user string) (Candidate, error) {
 	var matches []Candidate
 	var users []string
+	var disabled string
 	for _, c := range candidates {
-		if _, failed := t.compare(c.Trust); failed == "" && c.isFor(user) {
+		switch _, failed := t.compare(c.Trust); {
+		case failed != "" || !c.isFor(user):
+		case Warning(c.Trust) != "":
+			disabled = Warning(c.Trust)
+		default:
 			matches = append(matches, c)
 			users = append(users, c.User.GetName())
 		}
 	}
 	users = slices.Compact(users)
-	switch len(users) {
-	case 0:
-		return Candidate{}, t.mismatch(candidates, user)
-	case 1:
+	switch {
+	case len(users) == 1:
 		return matches[0], nil
+	case len(users) == 0 && disabled != "":
+		return Candidate{}, rejectf("a trust matches the ID token, but %s", disabled)
+	case len(users) == 0:
+		return Candidate{}, t.mismatch(candidates, user)
 	}
 	return Candidate{}, errtext.Invalidf("several users trust this job: select one of %.300s with --user", strings.Join(users, ", "))
 }

@@ -11,7 +11,10 @@ import (
 	"github.com/muster/muster/proto/userkey"
 )
 
-const github = "https://token.actions.githubusercontent.com"
+const (
+	github   = "https://token.actions.githubusercontent.com"
+	circleCI = "https://oidc.circleci.com"
+)
 
 func newTrust(issuer, claims string) *clusterpb.Trust {
 	t := &clusterpb.Trust{Name: "main", Issuer: issuer, Claims: make(map[string]string)}
@@ -52,6 +55,22 @@ func TestAddRejectsBroadTrusts(t *testing.T) {
 		{"https://git.example.com", "job_workflow_ref=acme/ci/deploy.yml@main", "every project"},
 		{"https://git.example.com", "", "every project"},
 		{"https://git.example.com", "ref=main sub=a", ok},
+		{circleCI, "oidc.circleci.com/vcs-ref=refs/heads/main", "project-id or oidc.circleci.com/org-id"},
+		{circleCI + "/org/..", "oidc.circleci.com/vcs-origin=github.com/acme/shop", "project-id or"},
+		{circleCI, "oidc.circleci.com/project-id=1 oidc.circleci.com/vcs-ref=refs/heads/main", ok},
+		{circleCI + "/org/1", "oidc.circleci.com/vcs-ref=refs/heads/main oidc.circleci.com/ssh-rerun=false", "every project"},
+		{circleCI + "/org/1", "oidc.circleci.com/vcs-origin=github.com/acme/shop", ok},
+		{"https://oidc.vercel.com/", "project=web", "project_id or owner_id"},
+		{"https://oidc.vercel.com/acme", "project=web", ok},
+		{"https://codeberg.org/api/actions", "actor=a", "sub or repository"},
+		{"https://codeberg.org/api/actions", "repository=acme/shop", ok},
+		{"https://identity.depot.dev", "actor=a", "org_id"},
+		{"https://token.builds.bitrise.io", "repository_slug=shop", "app_slug"},
+		{"https://scalr.io", "scalr_run_phase=apply", "scalr_account_id"},
+		{"https://login.app.env0.com/", "projectName=shop", "organizationId"},
+		{"https://api.pulumi.com/oidc", "env=prod", "sub or org"},
+		{"https://oidc.deno.com", "app_slug=shop", "app_id or org_id"},
+		{"https://oidc.modal.com", "app_name=shop", "workspace_id"},
 	} {
 		if _, err := Add(&clusterpb.User{Name: "ci"}, newTrust(test.issuer, test.claims)); !strings.Contains(fmt.Sprint(err), test.want) {
 			t.Errorf("%s %s: %v, want %s", test.issuer, test.claims, err, test.want)
@@ -100,6 +119,24 @@ func TestMatch(t *testing.T) {
 		match, err := newToken(t, time.Now(), test.claims).Match(candidates, test.user)
 		if got := match.User.GetName() + fmt.Sprint(err); !strings.Contains(got, test.want) {
 			t.Errorf("%s as %q: %s, want %s", test.claims, test.user, got, test.want)
+		}
+	}
+}
+
+func TestStoredTrustWithoutACustomerAdmitsNobody(t *testing.T) {
+	const branch = "oidc.circleci.com/vcs-ref=main"
+	wide := Candidate{&clusterpb.User{Name: "wide"}, newTrust(circleCI, branch)}
+	narrow := Candidate{&clusterpb.User{Name: "narrow"}, newTrust(circleCI, branch+" oidc.circleci.com/org-id=1")}
+	ofOneOrg := Candidate{&clusterpb.User{Name: "org"}, newTrust(circleCI+"/org/1", branch)}
+	token := newToken(t, time.Now(), `"oidc.circleci.com/vcs-ref":"main","oidc.circleci.com/org-id":"1"`)
+	for want, candidates := range map[string][]Candidate{
+		"the trust is disabled: all customers of oidc.circleci.com": {wide},
+		"narrow<nil>": {wide, narrow},
+		"org<nil>":    {ofOneOrg},
+	} {
+		match, err := token.Match(candidates, "")
+		if got := match.User.GetName() + fmt.Sprint(err); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

@@ -2,6 +2,7 @@
 package accounts
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/trust"
 	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -62,7 +64,7 @@ func Of(st *state.State, service string, labels map[string]string, t *clusterpb.
 func Caller(st *state.State, credentialID string, now time.Time) (*clusterpb.User, error) {
 	if !kuberbac.IsPodCredential(credentialID) {
 		u := state.UsersOf(st).Owner(credentialID)
-		return u, access.CheckCredential(u, credentialID, now)
+		return u, cmp.Or(trust.CheckLogin(u, credentialID, now), access.CheckCredential(u, credentialID, now))
 	}
 	t, _ := st.Task(credentialID)
 	svc, _ := st.Service(t.GetServiceId())

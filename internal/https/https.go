@@ -15,6 +15,8 @@ import (
 // maxResponseBytes is the size limit for a response header, and separately for a response body.
 const maxResponseBytes = 256 << 10
 
+var errNotHTTPS = errors.New("only https is allowed")
+
 // Dial opens a connection; nil selects the host's network.
 type Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
@@ -40,7 +42,7 @@ func (t transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		if r.Body != nil {
 			r.Body.Close()
 		}
-		return nil, errors.New("only https is allowed")
+		return nil, errNotHTTPS
 	}
 	response, err := t.next.RoundTrip(r)
 	if err != nil {

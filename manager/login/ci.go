@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -30,6 +31,8 @@ type ciLogin struct {
 	// issuer has signed the token. cas are the CAs of its trusts with which the signature was verified.
 	issuer string
 	cas    []string
+	// outage is set if the issuer was down during the verification with any CA.
+	outage call.Reason
 }
 
 func (s *Server) loginCI(ctx context.Context, r *oidcpb.LoginCIRequest) (*oidcpb.LoginCIResponse, error) {
@@ -70,6 +73,7 @@ func (l *ciLogin) verify(ctx context.Context, v *verifier, st *state.State, idTo
 	var failure error
 	for _, ca := range slices.Compact(cas) {
 		verified, err := v.payload(ctx, &clusterpb.OIDC{Issuer: l.issuer, Ca: []byte(ca), ClientId: st.Cluster().GetId()}, idToken)
+		l.outage = cmp.Or(l.outage, call.ReasonOf(err))
 		switch {
 		case err == nil:
 			payload = verified
@@ -79,7 +83,7 @@ func (l *ciLogin) verify(ctx context.Context, v *verifier, st *state.State, idTo
 		}
 	}
 	if len(l.cas) == 0 {
-		return failure
+		return call.WithReason(failure, l.outage)
 	}
 	l.token, err = trust.ParseToken(payload, time.Now())
 	return err
@@ -100,8 +104,8 @@ func (l *ciLogin) match(st *state.State) (trust.Candidate, error) {
 	}
 	// The mismatch would blame a claim that is correct.
 	if _, unverifiedErr := l.token.Match(unverified, l.user); unverifiedErr == nil {
-		err = errdefs.ErrUnauthenticated.WithMessage(
-			"the trust that matches the ID token cannot verify its issuer: retry, or have an admin check the trust's --ca")
+		err = call.WithReason(errdefs.ErrUnauthenticated.WithMessage(
+			"the trust that matches the ID token cannot verify its issuer: retry, or have an admin check the trust's --ca"), l.outage)
 	}
 	return match, err
 }
@@ -118,7 +122,7 @@ func (l *ciLogin) decide(st *state.State) (*raftpb.Change, error) {
 	case replay != nil && existing.GetTrust() != "":
 		return nil, nil //nolint:nilnil // the client repeats a login whose response was lost, so nothing changes
 	case replay != nil:
-		return nil, replay
+		return nil, call.WithReason(replay, trust.ReasonUsed)
 	case existing != nil:
 		return nil, fmt.Errorf("credential %.12s: %w", l.credentialID, errdefs.ErrAlreadyExists)
 	}

@@ -8,6 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/api/trust"
+	"github.com/muster/muster/manager/internal/accounts"
+	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
@@ -113,4 +118,90 @@ func TestCIFollowsTheIssuer(t *testing.T) {
 		time.Sleep(refetchAfter)
 		l.expectCI(token, "", "")
 	})
+}
+
+func TestReplaysDoNotLockOutParallelJobs(t *testing.T) {
+	run(t, func(l *leader) {
+		l.addCIUser("ci", l.CA)
+		l.expectCI(l.jobToken(nil), "", "")
+		for range 4 * maxFailures {
+			if err := l.loginCI(l.jobToken(nil), "", userkey.NewToken().ID()); !errdefs.IsUnauthorized(err) || call.ReasonOf(err) != trust.ReasonUsed {
+				l.t.Fatalf("a replay: %v", err)
+			}
+		}
+		if n := strings.Count(l.log.String(), "login refused"); n != maxFailures {
+			l.t.Errorf("%d replays were logged", n)
+		}
+		time.Sleep(time.Second)
+		l.expectCI(l.jobToken(nil), "", "")
+	})
+}
+
+// failRequest makes the provider fail its nth request from now.
+func (l *leader) failRequest(n int, fault http.HandlerFunc) {
+	l.Break(func(w http.ResponseWriter, r *http.Request) {
+		l.Break(nil)
+		if n == 1 {
+			fault(w, r)
+			return
+		}
+		l.ServeHTTP(w, r)
+		l.failRequest(n-1, fault)
+	})
+}
+
+func TestLoginsSurviveAFailedRequestToTheIssuer(t *testing.T) {
+	unavailable := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }
+	reset := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+	for _, request := range []int{1, 2} { // the configuration and the keys
+		run(t, func(l *leader) {
+			l.addCIUser("ci", l.CA)
+			for _, fault := range []http.HandlerFunc{unavailable, reset} {
+				l.failRequest(request, fault)
+				l.expectCI(l.jobToken(nil), "", "")
+				time.Sleep(refetchAfter)
+				l.failRequest(request, fault)
+				l.login(nil)
+				time.Sleep(refetchAfter)
+			}
+
+			// After a time-out, the clients retry.
+			l.failRequest(request, hang)
+			token := l.jobToken(nil)
+			for range 2 * maxFailures {
+				if err := l.loginCI(token, "", userkey.NewToken().ID()); call.ReasonOf(err) != trust.ReasonIssuerDown {
+					l.t.Fatalf("request %d has timed out: %v", request, err)
+				}
+			}
+			time.Sleep(refetchAfter)
+			l.expectCI(token, "", "")
+
+			time.Sleep(refetchAfter)
+			l.failRequest(request, http.NotFound)
+			if err := l.loginCI(l.jobToken(nil), "", userkey.NewToken().ID()); err == nil || call.ReasonOf(err) != "" {
+				l.t.Errorf("a wrong URL must not be retried: %v", err)
+			}
+		})
+	}
+}
+
+func TestLoginEndsWithItsTrustOrLifetime(t *testing.T) {
+	for want, claim := range map[string]string{"<nil>": "org-id", "the trust is disabled": "vcs-ref"} {
+		run(t, func(l *leader) {
+			stored := &clusterpb.Trust{Name: "main", Issuer: "https://oidc.circleci.com", Claims: map[string]string{"oidc.circleci.com/" + claim: "1"}}
+			login := &clusterpb.Credential{Id: userkey.NewToken().ID(), Kind: clusterpb.Credential_KIND_TOKEN, Trust: "main"}
+			u, err := access.WithCredential(&clusterpb.User{Name: "ci", Trusts: []*clusterpb.Trust{stored}}, login, time.Hour, time.Now())
+			if err != nil {
+				l.t.Fatal(err)
+			}
+			l.store.Commit(state.PutUser(u))
+			if _, err := accounts.Caller(l.store.State(), login.GetId(), time.Now()); !strings.Contains(fmt.Sprint(err), want) {
+				l.t.Errorf("with the claim %s: %v, want %s", claim, err, want)
+			}
+			if _, err := accounts.Caller(l.store.State(), login.GetId(), time.Now().Add(time.Hour)); !errdefs.IsUnauthorized(err) {
+				l.t.Errorf("after an hour: %v", err)
+			}
+		})
+	}
 }

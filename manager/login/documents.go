@@ -2,15 +2,17 @@ package login
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/muster/muster/internal/api/trust"
+	"github.com/muster/muster/internal/https"
+	"github.com/muster/muster/proto/call"
 )
 
 // refetchAfter is how long a provider's response or error is cached. It is short, so that
@@ -18,8 +20,8 @@ import (
 const refetchAfter = 10 * time.Second
 
 // documents is a caching [http.RoundTripper] for the provider's configuration and keys. It fetches
-// each URL at most once per refetchAfter, regardless of the number of callers. Without this cache, go-oidc would
-// refetch the keys for every token that fails verification.
+// each URL once per refetchAfter, with a few retries, regardless of the number of callers. Without this cache,
+// go-oidc would refetch the keys for every token that fails verification.
 type documents struct {
 	client *http.Client
 
@@ -70,19 +72,31 @@ func (d *documents) get(ctx context.Context, url string) *document {
 	return doc
 }
 
-//nolint:gosec // the URL comes from the issuer, so callers cannot influence it
 func (d *documents) fetch(ctx context.Context, url string) ([]byte, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody) //nolint:gosec // the URL comes from the issuer
 	if err != nil {
 		return nil, err
 	}
-	response, err := d.client.Do(request)
-	if err != nil {
-		return nil, cmp.Or(errors.Unwrap(err), err) // unwrapped to omit the URL, which the calling HTTP client adds again
+	return https.Fetch(d.client, request, fetchTimeout)
+}
+
+// outageWatch is the transport of one verification. It records transient errors, whose types go-oidc does not keep.
+type outageWatch struct {
+	next   http.RoundTripper
+	failed atomic.Bool
+}
+
+// RoundTrip implements [http.RoundTripper].
+func (w *outageWatch) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := w.next.RoundTrip(r)
+	w.failed.Store(https.IsTransient(err))
+	return response, err
+}
+
+// mark adds a reason to err if the last request has failed with a transient error.
+func (w *outageWatch) mark(err error) error {
+	if w.failed.Load() {
+		return call.WithReason(err, trust.ReasonIssuerDown)
 	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("status %d", response.StatusCode)
-	}
-	return io.ReadAll(response.Body)
+	return err
 }

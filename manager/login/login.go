@@ -12,6 +12,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/trust"
 	"github.com/muster/muster/internal/keylock"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/manager/api/once"
@@ -42,6 +43,8 @@ type Server struct {
 	verifier verifier
 	waiting  *quota.Quota
 	failures *quota.Failures
+	// retried counts the failures that clients retry. They must not lock out parallel jobs, so it limits only the log.
+	retried *quota.Failures
 	// ciWrites serializes the logins of CI jobs. It has a single key.
 	ciWrites keylock.Locks
 }
@@ -52,6 +55,7 @@ func NewServer(store once.Store, dial func(ctx context.Context, addr string) (ne
 		store: store, log: log,
 		verifier: verifier{dial: func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }},
 		waiting:  quota.New(maxWaiting, maxWaitingEach), failures: quota.NewFailures(maxFailures, failurePeriod),
+		retried: quota.NewFailures(maxFailures, failurePeriod),
 	}
 }
 
@@ -88,12 +92,23 @@ func attempt[Q loginRequest, R loginResponse](ctx context.Context, s *Server, r 
 	defer release()
 	response, err := login(ctx, r)
 	if err != nil {
-		s.failures.Count(source, time.Now())
-		s.log.WarnContext(ctx, "login refused", "addr", addr, "err", err)
+		s.recordFailure(ctx, addr, err)
 		return none, err
 	}
 	s.log.InfoContext(ctx, "user logged in", "addr", addr, "user", response.GetUser(), "credential", r.GetCredentialId())
 	return response, nil
+}
+
+func (s *Server) recordFailure(ctx context.Context, addr string, err error) {
+	source, counter := call.Host(addr), s.failures
+	if reason := call.ReasonOf(err); reason == trust.ReasonUsed || reason == trust.ReasonIssuerDown {
+		if !s.retried.Allow(source, time.Now()) {
+			return
+		}
+		counter = s.retried
+	}
+	counter.Count(source, time.Now())
+	s.log.WarnContext(ctx, "login refused", "addr", addr, "err", err)
 }
 
 func (s *Server) login(ctx context.Context, r *oidcpb.LoginRequest) (*oidcpb.LoginResponse, error) {

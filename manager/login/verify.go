@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	// fetchTimeout limits a request to the provider. A login makes two requests.
+	// fetchTimeout limits a request to the provider, and the time in which it is retried. A login makes two requests.
 	fetchTimeout = 5 * time.Second
 	// maxCause limits the length of a reported error, which may quote the token or the provider.
 	maxCause = 300
@@ -48,10 +48,11 @@ func (v *verifier) verify(ctx context.Context, o *clusterpb.OIDC, idToken string
 
 // payload is like verify, but does not parse the claims.
 func (v *verifier) payload(ctx context.Context, o *clusterpb.OIDC, idToken string) ([]byte, error) {
-	ctx = gooidc.ClientContext(ctx, v.client(o.GetCa()))
+	outage := &outageWatch{next: v.cache(o.GetCa())}
+	ctx = gooidc.ClientContext(ctx, &http.Client{Transport: outage})
 	provider, err := gooidc.NewProvider(ctx, o.GetIssuer())
 	if err != nil {
-		return nil, errdefs.ErrFailedPrecondition.WithMessage("the leader cannot use the identity provider: " + cause(err))
+		return nil, outage.mark(errdefs.ErrFailedPrecondition.WithMessage("the leader cannot use the identity provider: " + cause(err)))
 	}
 	// go-oidc accepts only public-key signature algorithms, even if the provider lists others.
 	token, err := provider.Verifier(&gooidc.Config{ClientID: o.GetClientId()}).Verify(ctx, idToken)
@@ -60,12 +61,12 @@ func (v *verifier) payload(ctx context.Context, o *clusterpb.OIDC, idToken strin
 		err = token.Claims(&payload)
 	}
 	if err != nil {
-		return nil, errdefs.ErrUnauthenticated.WithMessage("the ID token cannot be verified: " + cause(err))
+		return nil, outage.mark(errdefs.ErrUnauthenticated.WithMessage("the ID token cannot be verified: " + cause(err)))
 	}
 	return payload, nil
 }
 
-func (v *verifier) client(ca []byte) *http.Client {
+func (v *verifier) cache(ca []byte) *documents {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	cache := v.byCA[string(ca)]
@@ -76,7 +77,7 @@ func (v *verifier) client(ca []byte) *http.Client {
 		cache = newDocuments(https.NewClient(ca, v.dial, fetchTimeout))
 		v.byCA[string(ca)] = cache
 	}
-	return &http.Client{Transport: cache}
+	return cache
 }
 
 func cause(err error) string {

@@ -11,22 +11,27 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client/contexts"
+	"github.com/muster/muster/internal/api/trust"
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/proto/call"
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
 	"github.com/muster/muster/proto/userkey"
 )
 
-// retryTimeout limits the retries of a CI job's login. Managers limit the concurrent logins from one address, which
-// parallel jobs often share.
-const retryTimeout = 30 * time.Second
+const (
+	// retryTimeout limits the retries of a request to the runner or the managers. Managers limit the concurrent logins
+	// from one address, which parallel jobs often share.
+	retryTimeout = 30 * time.Second
+	// turnTimeout limits the wait for an unused ID token.
+	turnTimeout = 5 * time.Minute
+)
 
 type ciOptions struct {
 	enabled         bool
 	user, tokenFile string
 }
 
-// login exchanges the job's ID token for a credential, and stores it in the context. The cluster accepts an ID token
-// once, so a repeated login with the same token keeps the stored credential, and fails if that was revoked.
+// login exchanges the job's ID token for a credential, and stores it in the context.
 func (o ciOptions) login(ctx context.Context, env *command.Env) error {
 	c, err := storedContext(env)
 	if err != nil {
@@ -35,10 +40,34 @@ func (o ciOptions) login(ctx context.Context, env *command.Env) error {
 	if c.Cluster == "" {
 		return command.Misusef(`context %s has no cluster ID: import a context that an admin created with "muster context export --ci"`, c.Name)
 	}
-	idToken, err := findIDToken(ctx, env, o.tokenFile, c.Cluster)
-	if err != nil {
-		return err
-	}
+	find := func() (string, error) { return findIDToken(ctx, env, o.tokenFile, c.Cluster) }
+	use := func(idToken string) error { return o.loginWith(ctx, env, c, idToken) }
+	isFromRunner := o.tokenFile == "" && env.Getenv(idTokenVar) == ""
+	return withUnusedToken(ctx, isFromRunner, find, use)
+}
+
+// withUnusedToken calls use with a token from find. If the token was used and is renewable, it tries another. Forgejo
+// gives the same token to all jobs of a run that request one in the same second, so one of them logs in per second.
+func withUnusedToken(ctx context.Context, isRenewable bool, find func() (string, error), use func(idToken string) error) error {
+	var previous string
+	_, err := wait.Retry(ctx, wait.Jittered(2*time.Second, 3*time.Second), turnTimeout, func() (none struct{}, _ error) {
+		idToken, err := find()
+		if err == nil {
+			err = use(idToken)
+		}
+		mayRetry := isRenewable && idToken != previous && call.ReasonOf(err) == trust.ReasonUsed
+		if err != nil && !mayRetry {
+			return none, wait.Permanent(err)
+		}
+		previous = idToken
+		return none, err
+	})
+	return err
+}
+
+// loginWith logs in with one ID token. The cluster accepts a token once, so a repeated login with the same token keeps
+// the stored credential, and fails if that was revoked.
+func (o ciOptions) loginWith(ctx context.Context, env *command.Env, c contexts.Context, idToken string) error {
 	sum := sha256.Sum256([]byte(idToken))
 	digest := hex.EncodeToString(sum[:])
 	if c.IDTokenDigest == digest && env.Now().Before(c.Expires) && (o.user == "" || o.user == c.User) {
@@ -72,7 +101,8 @@ func requestLogin(ctx context.Context, env *command.Env, c contexts.Context, req
 	}
 	defer conn.Close()
 	r, err := oidcpb.NewLoginServiceClient(conn).LoginCI(ctx, request)
-	if err != nil && !errdefs.IsResourceExhausted(err) && !errdefs.IsUnavailable(err) {
+	isTransient := errdefs.IsResourceExhausted(err) || errdefs.IsUnavailable(err) || call.ReasonOf(err) == trust.ReasonIssuerDown
+	if err != nil && !isTransient {
 		return nil, wait.Permanent(err)
 	}
 	return r, err

@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,14 +15,15 @@ import (
 
 const (
 	idTokenVar = "MUSTER_ID_TOKEN" //nolint:gosec // the name of a variable
-	// GitHub's runner sets these variables for a job with the permission "id-token: write".
+	// GitHub's runner sets these variables for a job with the permission "id-token: write", and Forgejo's for a job with
+	// enable-openid-connect.
 	runnerURLVar, runnerBearerVar = "ACTIONS_ID_TOKEN_REQUEST_URL", "ACTIONS_ID_TOKEN_REQUEST_TOKEN"
 
 	maxIDToken    = 12 << 10 // bytes; managers limit the messages of unauthenticated clients
-	runnerTimeout = 30 * time.Second
+	runnerTimeout = 20 * time.Second
 )
 
-// findIDToken returns the job's ID token from a file, a variable or GitHub's runner, in this order.
+// findIDToken returns the job's ID token from a file, a variable or the runner, in this order.
 func findIDToken(ctx context.Context, env *command.Env, path, audience string) (idToken string, err error) {
 	switch {
 	case path != "":
@@ -36,7 +36,7 @@ func findIDToken(ctx context.Context, env *command.Env, path, audience string) (
 	case env.Getenv(idTokenVar) != "":
 		idToken = env.Getenv(idTokenVar)
 	case env.Getenv(runnerURLVar) != "":
-		client := https.NewClient(nil, nil, runnerTimeout)
+		client := https.NewClient(nil, env.Dial, runnerTimeout)
 		idToken, err = requestIDToken(ctx, client, env.Getenv(runnerURLVar), env.Getenv(runnerBearerVar), audience)
 		if err != nil {
 			err = fmt.Errorf("request an ID token from the runner: %w", err)
@@ -68,14 +68,13 @@ func requestIDToken(ctx context.Context, client *http.Client, url, bearer, audie
 	query.Set("audience", audience)
 	request.URL.RawQuery = query.Encode()
 	request.Header.Set("Authorization", "Bearer "+bearer)
-	response, err := client.Do(request)
+	data, err := https.Fetch(client, request, retryTimeout)
 	if err != nil {
-		return "", cmp.Or(errors.Unwrap(err), err) // omits the URL
+		return "", err
 	}
-	defer response.Body.Close()
 	var body struct{ Value string }
-	if response.StatusCode != http.StatusOK || json.NewDecoder(response.Body).Decode(&body) != nil || body.Value == "" {
-		return "", fmt.Errorf("the response has status %d and no token", response.StatusCode)
+	if json.Unmarshal(data, &body) != nil || body.Value == "" {
+		return "", errors.New("the response has no token")
 	}
 	return body.Value, nil
 }

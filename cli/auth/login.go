@@ -26,7 +26,7 @@ func newLoginCommand(env *command.Env) *cobra.Command {
 The command prints a URL and a code. Open the URL in a browser on any host and enter the code.
 An admin creates the context with "muster context export --oidc".
 
-With --ci, a CI job logs in with its own ID token instead. The token comes from --id-token-file, $MUSTER_ID_TOKEN or GitHub's runner. An admin admits the job with "muster user trust add", and creates the context with "muster context export --ci".`,
+With --ci, a CI job logs in with its own ID token instead. The token comes from --id-token-file, $MUSTER_ID_TOKEN or the runner of GitHub or Forgejo. An admin admits the job with "muster user trust add", and creates the context with "muster context export --ci".`,
 		Example: `  muster --context prod auth login
   muster --context prod auth login --ci`,
 		Args: command.NoArgs,

@@ -29,7 +29,8 @@ func checkCredential(cfg Config, c contexts.Context) error {
 			`or "muster auth login --ci" in a CI job, or ask an admin for a new context`, c.Name)
 	case c.Expires.IsZero() || !cfg.now().After(c.Expires):
 	case c.IDTokenDigest != "":
-		return fmt.Errorf(`the login of context %s expired on %s: run "muster auth login --ci" with a new ID token`, c.Name, c.Expires.Format(time.RFC3339))
+		return fmt.Errorf(`the login of context %s expired on %s: run "muster auth login --ci" with a new ID token, `+
+			`or have an admin raise the trust's --ttl`, c.Name, c.Expires.Format(time.RFC3339))
 	case c.IsLogin():
 		return fmt.Errorf(`the login of context %s expired on %s: run "muster auth login"`, c.Name, c.Expires.Format(time.RFC3339))
 	default:

@@ -11,14 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/manager/login/logintest"
+	"github.com/muster/muster/worker/executor/executortest"
 )
 
 // TestCIJobsLogIn runs jobs on one host outside the cluster. Each job has its own context, which points to a follower.
 func TestCIJobsLogIn(t *testing.T) {
 	const jobs = 20
-	cluster.Run(t, cluster.Config{Managers: 3, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 3, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
 		t := c.T()
 		port, addr, err := cluster.Listen(c.Leader(), 8443)
 		if err != nil {
@@ -49,7 +51,7 @@ func TestCIJobsLogIn(t *testing.T) {
 		}
 		const login = "auth login --ci --id-token-file -"
 
-		run("m1", "", "user create --role deployer,name=web* ci", 0, "")
+		run("m1", "", "user create --role deployer,name=web* --role deployer,stack=web ci", 0, "")
 		run("m1", "", "user trust add ci all --issuer https://gitlab.com --claim ref=main", 2, "project_id")
 		run("m1", "", "user trust add ci main --issuer "+issuer.Issuer+" --claim repository_id=7 --ca "+os.DevNull, 2, "the file is empty")
 		run("m1", "", "user trust add ci main --issuer "+issuer.Issuer+" --claim repository_id=7 --ttl 5m --ca "+ca, 0, "^main\n$")
@@ -93,7 +95,10 @@ func TestCIJobsLogIn(t *testing.T) {
 		c.TransferLeadership(ctx)
 		job(jobs, tokens[0], login, 1, "already been used")
 		job(1, "", "service ls", 0, "web1")
-		time.Sleep(5 * time.Minute)
+		c.Script("slow", executortest.Behaviour{PrepareDelay: 6 * time.Minute})
+		job(1, `services: {db: {image: slow}, app: {image: nginx, depends_on: [db]}}`, "stack deploy -c - web", command.ExitTimeout,
+			`(?s)(stopped waiting for service web_\w+, which keeps converging in the background: [^\n]*--ttl of trust main.*){2}`)
+		time.Sleep(time.Minute)
 		job(1, "", "service ls", 1, `expired on \S+: run "muster auth login --ci"`)
 
 		last := token(1)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/cli/command"
@@ -59,7 +60,8 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 	group.SetLimit(maxFollowed)
 	for i, run := range runs {
 		group.Go(func() error {
-			if errs[i] = run(); errs[i] != nil && waiting.Err() == nil {
+			errs[i] = run()
+			if hasFailed := errs[i] != nil && waiting.Err() == nil && !errdefs.IsUnauthorized(errs[i]); hasFailed {
 				for _, giveUp := range dependents[targets[i].Service.GetSpec().GetName()] {
 					giveUp(errDependency)
 				}

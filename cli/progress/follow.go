@@ -143,6 +143,9 @@ func (f *follower) run(ctx context.Context) error {
 		return fmt.Errorf("service %s was removed while waiting for it", f.name)
 	case errdefs.IsUnavailable(err):
 		return err
+	case errdefs.IsUnauthorized(err):
+		return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
+			"stopped waiting for service %s, which keeps converging in the background: %w", f.name, err)}
 	}
 	return fmt.Errorf("follow service %s: %w", f.name, err)
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/muster/muster/cli/command"
@@ -86,6 +87,20 @@ func TestNewImageIsReportedOnceAndAppliedOnRequest(t *testing.T) {
 		s.run("", "service update-image -q web", 0, "web")
 		s.expectImage("web", second)
 		s.run("", "service update-image web", 0, "up to date")
+	})
+}
+
+func TestRequestedCheckIsListed(t *testing.T) {
+	withImageScene(t, cluster.Config{Managers: 1}, func(s imageScene) {
+		s.run("", "service create -q --name web --image-updates notify app:1", 0, "")
+		s.passCheck()
+		s.Registry.FailChecks(&image.Refusal{Registry: "docker.io", Err: errdefs.ErrNotFound})
+		s.run("", "service update-image web", 1, "does not have it")
+		s.run("", "image updates", 0, "check failed")
+		s.Registry.FailChecks(nil)
+		time.Sleep(time.Second)
+		s.run("", "service update-image web", 0, "up to date")
+		s.run("", "image updates", 0, "up to date")
 	})
 }
 

@@ -69,6 +69,19 @@ func (w *Watcher) Update(ctx context.Context, st *state.State, svc *clusterpb.Se
 	if err != nil {
 		return nil, err
 	}
+	put, err := w.requestedUpdate(ctx, checked, v, retry)
+	if put != nil { // recording the checks would conflict with it
+		return put, err
+	}
+	if err := w.record(ctx, svc, checked.GetImageChecks()); err != nil {
+		w.cfg.Log.WarnContext(ctx, "cannot record an image check", "service", name, "err", err)
+	}
+	return nil, err
+}
+
+// requestedUpdate returns the update of a service that was just checked, or nil if its images are up to date.
+func (w *Watcher) requestedUpdate(ctx context.Context, checked *clusterpb.Service, v visit, retry bool) (*raftpb.PutService, error) {
+	name := checked.GetSpec().GetName()
 	var outdated []imageupdate.Image
 	var obstacle error
 	images := imageupdate.Of(checked)

@@ -26,7 +26,11 @@ var (
 	nameIntroducer = regexp.MustCompile(`\b(services?|tasks?|volumes?|networks?|secret|config|stack) "?$`)
 	// commonWords matches words that occur in muster's messages but could also be object names. Such a
 	// word is treated as a name only if it follows a match of nameIntroducer.
-	commonWords = regexp.MustCompile(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker)$`)
+	commonWords = regexp.MustCompile(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker|` +
+		`the|its|it|is|are|was|has|not|no|and|or|to|from|for|of|with|by|at|after|until|failed|rolled|running|waiting)$`)
+	// proseIntroducer matches a trailing word that muster's messages never put before a name, as in "the backup",
+	// "muster login" and "rolled back".
+	proseIntroducer = regexp.MustCompile(`(?i)(^|[^\w.-])(an?|the|its?|muster|roll(s|ed|ing)?|bring|held|go) $`)
 )
 
 // censor replaces the names and addresses of objects that a user may not read.
@@ -60,7 +64,8 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 		return c.hidesAddress(addr)
 	}
 	introduced, preemptor := nameIntroducer.MatchString(before), strings.HasSuffix(before, "preempted by ")
-	if commonWords.MatchString(word) && !introduced && !preemptor {
+	isProse := commonWords.MatchString(word) || proseIntroducer.MatchString(before) && !strings.ContainsAny(word, "_.-")
+	if isProse && !introduced && !preemptor {
 		return false
 	}
 	service, _, _ := strings.Cut(word, ".") // a task is SERVICE.SLOT

@@ -23,6 +23,7 @@ func TestMessageTextIsRedacted(t *testing.T) {
 		`create_network{id:"front" spec{name:"front" SHOP} subnets:"10.2.0.0/24"}`,
 		`create_volume{spec{name:"ledger"}}`, `create_volume{spec{name:"lent"}}`, putSecret("bank_pw", "", "1"),
 		service("web", "SHOP", "", mount(`name:"lent"`)), service("db", "", "", ""), service("node", "", "", ""), service("app", "", "", ""),
+		service("back", "", "", ""), service("backup", "", "", ""), service("login", "", "", ""), service("from", "", "", ""),
 	} {
 		store.Commit(parse(t, new(raftpb.Change), change))
 	}
@@ -39,6 +40,10 @@ func TestMessageTextIsRedacted(t *testing.T) {
 		"m1 is unwell: data plane: cannot reach 198.51.100.7:53": "m1 is unwell: data plane: " + withheld,
 		"task web.1 at 10.2.0.7 in front: volume lent is paused": same,
 		"pull app:latest from 192.0.2.1: not found":              same,
+		"web was rolled back from the latest version":            same,
+		"the backup failed: run muster login":                    same,
+		"port 80 is taken by back, and service from is down":     "port 80 is taken by (hidden), and service (hidden) is down",
+		"node-a backup and the db.1":                             "node-a (hidden) and the (hidden)",
 	} {
 		if want == same {
 			want = text

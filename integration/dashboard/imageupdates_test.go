@@ -24,6 +24,9 @@ func TestPendingImageUpdateIsShownAndApplied(t *testing.T) {
 
 		expectMarkup(c.T(), admin, "/services/-/image-updates", "outdated", `action="/services/web/update-image"`)
 		expectMarkup(c.T(), admin, "/services/web", "Apply new image")
+		scoped := visitor.AsUser(c, "team", "deployer,name=web")
+		expectMarkup(c.T(), scoped, "/services", `href="/services/-/image-updates"`)
+		expectMarkup(c.T(), scoped, "/services/-/image-updates", "outdated")
 		if w := deployer.Send("POST /services/web/update-image"); w.Code != http.StatusForbidden || runs() != first {
 			c.T().Errorf("a deployer's update of a privileged service has status %d, and it runs %s", w.Code, runs())
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/internal/api/trust"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
@@ -39,6 +40,7 @@ type profile struct {
 
 	Grants      []grantRow
 	Roles       []role
+	Trusts      []trustRow
 	Credentials credentialTable
 	Permissions []permissionRow
 	// Verdict is the result of the permission check that the URL requests.
@@ -49,6 +51,8 @@ type profile struct {
 func (profile) DefaultTTL() string { return fmt.Sprintf("%dd", access.DefaultTTL/(24*time.Hour)) }
 
 type grantRow struct{ Grant, Role, Scope, Description string }
+
+type trustRow struct{ Name, Issuer, Claims, TTL, Warning string }
 
 // permissionRow lists the verbs that a user has for one kind of object.
 type permissionRow struct {
@@ -150,6 +154,9 @@ func profileOf(r *ui.Request, u *clusterpb.User) profile {
 	}
 	for _, g := range u.GetGrants() {
 		p.Grants = append(p.Grants, grantRow{access.FormatGrant(g), access.RoleName(g.GetRole()), scopeOf(g), human.Role(g.GetRole())})
+	}
+	for _, t := range u.GetTrusts() {
+		p.Trusts = append(p.Trusts, trustRow{t.GetName(), t.GetIssuer(), trust.FormatClaims(t), trust.TTL(t).String(), trust.Warning(t)})
 	}
 	return p
 }

@@ -68,6 +68,14 @@ func TestEmptyRestartPolicyReadsBackAsInDocker(t *testing.T) {
 	}
 }
 
+func TestEmptySecurityOptionsReadBackAsInDocker(t *testing.T) {
+	sent := sparse(t, `}`)
+	sent.TaskTemplate.ContainerSpec.Privileges = parse[*swarm.Privileges](t, `{"Seccomp":{},"AppArmor":{}}`)
+	svc, _ := created(sent)
+	want := parse[*swarm.Privileges](t, `{"Seccomp":{"Mode":"default"},"AppArmor":{"Mode":"default"}}`)
+	wantSameJSON(t, want, read(t, svc, false).TaskTemplate.ContainerSpec.Privileges)
+}
+
 func TestDefaultsIncludeEmptyStructs(t *testing.T) {
 	svc, _ := created(sparse(t, `}`))
 	got := ShowService(svc, Networks{}, true)

@@ -131,11 +131,23 @@ func asSent(shown swarm.ServiceSpec, r *clusterpb.SpecRecord) swarm.ServiceSpec 
 	if form.GetOmitPlatforms() && t.Placement != nil {
 		t.Placement.Platforms = nil
 	}
-	if p := t.RestartPolicy; p != nil { // Docker stores these two fields even if the request has an empty policy
-		p.Condition, p.MaxAttempts = cmp.Or(p.Condition, swarm.RestartPolicyConditionAny), cmp.Or(p.MaxAttempts, new(uint64))
-	}
+	fillEmpty(t)
 	t.ForceUpdate += form.GetForceUpdateOffset()
 	return shown
+}
+
+// fillEmpty sets the fields that Docker stores even if the request has an empty struct.
+func fillEmpty(t *swarm.TaskSpec) {
+	if p := t.RestartPolicy; p != nil {
+		p.Condition, p.MaxAttempts = cmp.Or(p.Condition, swarm.RestartPolicyConditionAny), cmp.Or(p.MaxAttempts, new(uint64))
+	}
+	privileges := orZero(t.ContainerSpec.Privileges)
+	if s := privileges.Seccomp; s != nil {
+		s.Mode = cmp.Or(s.Mode, swarm.SeccompModeDefault)
+	}
+	if a := privileges.AppArmor; a != nil {
+		a.Mode = cmp.Or(a.Mode, swarm.AppArmorModeDefault)
+	}
 }
 
 // hasImageOf reports whether the image in the form is the image of r, with or without its digest.

@@ -63,12 +63,18 @@ func ShowService(s *clusterpb.Service, networks Networks, defaults bool) swarm.S
 	return out
 }
 
+// stateMessages are Swarm's status messages, where they differ from the state's name. Every task in Swarm has one.
+var stateMessages = map[swarm.TaskState]string{
+	swarm.TaskStateNew: "created", swarm.TaskStateReady: "prepared", swarm.TaskStateRunning: "started", swarm.TaskStateComplete: "finished",
+}
+
 // ShowTask returns t in Docker's format.
 func ShowTask(t *clusterpb.Task, networks Networks) swarm.Task {
 	ours := docker.TaskOf(t, networks.byID)
 	out := ours.Task
 	out.Name, out.Spec = "", plainTaskSpec(ours.Spec, t.GetSpec(), false)
 	networks.useIDs(out.Spec.Networks)
+	out.Status.Message = cmp.Or(out.Status.Message, stateMessages[out.Status.State], string(out.Status.State))
 	// The progress display of Docker's CLI identifies global tasks by node, and numbers job slots from 0.
 	out.NodeID = cmp.Or(out.NodeID, t.GetSlotNodeId())
 	if t.GetRun() > 0 && out.Slot > 0 {

@@ -38,6 +38,8 @@ type defaultBridge struct {
 	Bridge, LinkLocalIPv6Address string
 	LinkLocalIPv6PrefixLen       int
 	HairpinMode                  bool
+
+	SecondaryIPAddresses, SecondaryIPv6Addresses []netip.Addr
 }
 
 // standaloneKind implements kind for a standalone container.

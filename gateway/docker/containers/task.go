@@ -126,6 +126,7 @@ func (k taskKind) publishedPorts() (list []container.PortSummary) {
 
 func (k taskKind) addDetails(d *details) {
 	d.RestartCount = int(pod.MainStatus(k.GetTask().GetStatus()).GetRestarts())
+	d.NetworkSettings.defaultBridge = new(defaultBridge) // a task is never in that network
 	for name, e := range d.NetworkSettings.Networks {
 		if container.NetworkMode(name).IsUserDefined() && name != network.Ingress {
 			e.DNSNames = []string{pod.Name(k.GetTask()), d.Config.Hostname}

@@ -17,11 +17,13 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/internal/clash"
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/internal/runspec"
 	"github.com/muster/muster/gateway/docker/removal"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/api/offline"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -93,13 +95,24 @@ func (a api) create(ctx context.Context, c *rest.Call) error {
 		}
 	}
 	id, err := a.networks.Create(ctx, request)
-	if call.ReasonOf(err) == call.ReasonNameTaken && !spec.GetIngress() {
-		return rest.Errorf(http.StatusConflict, "network with name %s already exists", spec.GetName())
-	}
 	if err != nil {
-		return err
+		return createError(request, err)
 	}
 	return c.JSON(http.StatusCreated, mobynetwork.CreateResponse{ID: id, Warning: strings.Join(c.Warnings(warnings...), " ")})
+}
+
+// createError gives the failure of a request Docker's status: 409 only if the name or the role of ingress is taken.
+func createError(r catalog.NewNetwork, err error) error {
+	isBridge := r.Spec.GetLocal() && r.Scope != docker.ScopeSwarm
+	switch {
+	case r.Spec.GetIngress():
+		return err
+	case call.ReasonOf(err) == call.ReasonNameTaken:
+		return rest.Errorf(http.StatusConflict, "network with name %s already exists", r.Spec.GetName())
+	case isBridge && rest.ErrorOf(err).Status == http.StatusConflict: // its subnet or device is taken
+		return rest.Errorf(http.StatusForbidden, "%s", errtext.Line(err))
+	}
+	return clash.As(http.StatusForbidden, err)
 }
 
 // copyConfig fills in a request with the settings of the config-only network that it names. The request's own labels
@@ -135,7 +148,7 @@ func (a api) connect(ctx context.Context, c *rest.Call) error {
 	}
 	if id != "" {
 		if err := a.networks.Connect(ctx, id, runspec.Endpoint(c.Name, body.EndpointConfig)); err != nil {
-			return rest.Missing(err, "network", c.Name)
+			return rest.Missing(clash.As(http.StatusForbidden, err), "network", c.Name)
 		}
 		return c.Status(http.StatusOK)
 	}

@@ -74,8 +74,10 @@ func (a *api) fileName(ctx context.Context, kind clusterpb.FileKind, id, name st
 	}
 	r, err := controlpb.NewFileServiceClient(a.conn).GetFile(ctx, &controlpb.GetFileRequest{Kind: kind, File: id})
 	switch f := r.GetFile().GetFile(); {
+	case errdefs.IsNotFound(err): // as in Docker; a client would take 404 to mean that the service is gone
+		return "", rest.Invalidf("%s not found: %s", file.Word(kind), id)
 	case err != nil:
-		return "", rest.Missing(err, file.Word(kind), id)
+		return "", err
 	case f.GetId() != id:
 		return "", rest.Invalidf("%s is not the full ID of a %s", text.Quote(id), file.Word(kind))
 	case name != "" && name != f.GetSpec().GetName():

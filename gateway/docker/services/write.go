@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker/decode"
+	"github.com/muster/muster/gateway/docker/internal/clash"
 	"github.com/muster/muster/gateway/docker/internal/form"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/task/redeploy"
@@ -41,7 +42,7 @@ func (a *api) create(ctx context.Context, c *rest.Call) error {
 	}
 	r, err := client.CreateService(ctx, a.services, request, spec.Name == "")
 	if err != nil {
-		return err
+		return clash.As(http.StatusBadRequest, err)
 	}
 	return c.JSON(http.StatusCreated, swarm.ServiceCreateResponse{ID: r.GetService().GetId(), Warnings: c.Warnings(append(warnings, r.GetWarnings()...)...)})
 }
@@ -69,7 +70,7 @@ func (a *api) update(ctx context.Context, c *rest.Call) error {
 		err = rest.Invalidf("invalid rollback %s: must be previous or none", text.Quote(rollback))
 	}
 	if err != nil {
-		return err
+		return clash.As(http.StatusBadRequest, err)
 	}
 	return c.JSON(http.StatusOK, swarm.ServiceUpdateResponse{Warnings: c.Warnings(warnings...)})
 }

@@ -401,6 +401,10 @@ quiet-workloads: setup-tests build ## Check that healthy workloads and planned w
 kube-diff: setup-tests build ## Run the same manifests and actions on muster and on a real Kubernetes node, and compare the results.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v ./integration/nodes/kubediff
 
+.PHONY: docker-diff
+docker-diff: setup-tests build ## Send the same Engine API requests to muster and to a real dockerd, and compare the responses.
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v ./integration/nodes/dockerdiff
+
 # integration/FAULTS.md describes the schedules. The unit tests and "make bulk" include a share of them.
 .PHONY: fault-schedules
 fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in process, from SEED (random), COUNT (1) times.
@@ -411,7 +415,7 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 # prerequisite fails a test instead of skipping it.
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) no-false-findings quiet-night \
-	quiet-workloads healthy-workloads kube-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine \
+	quiet-workloads healthy-workloads kube-diff docker-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine \
 	$(ARM64_PARTS) fuzz
 
 .PHONY: long-tests long-packages long-failovers long-soak $(LONG_SCENARIOS)

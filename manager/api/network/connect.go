@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -54,9 +56,9 @@ func hostOverlap(node *clusterpb.Node, n *clusterpb.Network) error {
 	return nil
 }
 
-// DisconnectTask disconnects a running task from a network.
+// DisconnectTask disconnects a running task from a network. It does nothing if the task is leaving the network anyway.
 func (s *Server) DisconnectTask(ctx context.Context, r *controlpb.DisconnectTaskRequest) (*controlpb.DisconnectTaskResponse, error) {
-	return new(controlpb.DisconnectTaskResponse), s.connect(ctx, func(st *state.State) (*raftpb.Change, error) {
+	err := s.connect(ctx, func(st *state.State) (*raftpb.Change, error) {
 		t, n, err := lookUpTaskAndNetwork(st, r.GetTask(), r.GetNetwork())
 		if err != nil {
 			return nil, err
@@ -73,6 +75,26 @@ func (s *Server) DisconnectTask(ctx context.Context, r *controlpb.DisconnectTask
 		}
 		return state.DisconnectTask(t.GetId(), n.GetId()), nil
 	})
+	// Check after the write, because the task can start to stop during it.
+	if rejected := errdefs.IsFailedPrecondition(err) || errdefs.IsNotFound(err); rejected && isLeaving(s.Store.State(), r) {
+		err = nil
+	}
+	return new(controlpb.DisconnectTaskResponse), err
+}
+
+// isLeaving reports whether the task of a request is in the network, but is stopping or has stopped. Clients disconnect
+// the tasks that they listed earlier, so a forced request can also name a deleted task, by its ID or its full name.
+func isLeaving(st *state.State, r *controlpb.DisconnectTaskRequest) bool {
+	n, err := lookup.Network(st, r.GetNetwork())
+	if err != nil {
+		return false
+	}
+	t, err := findTask(st, r.GetTask())
+	if err != nil {
+		taskID := r.GetTask()[strings.LastIndex(r.GetTask(), ".")+1:]
+		return r.GetForce() && id.Valid(taskID)
+	}
+	return !isWanted(t) && network.In(t.GetAttachments(), n.GetId()) != nil
 }
 
 func (s *Server) connect(ctx context.Context, decide func(*state.State) (*raftpb.Change, error)) error {
@@ -89,11 +111,20 @@ func lookUpTaskAndNetwork(st *state.State, task, networkName string) (*clusterpb
 	if network.IsPredefined(n.GetId()) {
 		return nil, nil, fmt.Errorf("a running task cannot connect to or disconnect from network %s: %w", n.GetId(), errdefs.ErrInvalidArgument)
 	}
+	t, err := findTask(st, task)
+	return t, n, err
+}
+
+// findTask is like [lookup.Task], but prefers a slot's task that is not stopping.
+func findTask(st *state.State, ref string) (*clusterpb.Task, error) {
 	for t := range st.Tasks() {
-		if pod.ShortName(t) == task && !lifecycle.Ended(t.GetStatus().GetState()) && t.GetDesired() <= lifecycle.Running {
-			return t, n, nil
+		if pod.ShortName(t) == ref && isWanted(t) {
+			return t, nil
 		}
 	}
-	t, err := lookup.Task(st, task)
-	return t, n, err
+	return lookup.Task(st, ref)
+}
+
+func isWanted(t *clusterpb.Task) bool {
+	return !lifecycle.Ended(t.GetStatus().GetState()) && t.GetDesired() <= lifecycle.Running
 }

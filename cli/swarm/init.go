@@ -55,7 +55,7 @@ func newInitCommand(env *command.Env) *cobra.Command {
 		r.DefaultAddrPoolMaskLength = uint32(n)
 	}), "24")
 	flags.Default(flags.Var(fs, "availability", "", "node availability: active, pause or drain", flags.Availability, flags.Into(&r.Availability)), "active")
-	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `force a new cluster from this manager's state; same as "muster swarm recover --force --yes"`)
+	flags.On(fs, &r.ForceNewCluster, "force-new-cluster", "", `force a new cluster from this manager's state, if any, like "muster swarm recover --force --yes"`)
 	opts.remote.AddFrom(fs, "release to install on HOST (default this host's installation, unless HOST has one)")
 	opts.remote.AddFirewall(fs)
 	flags.Var(fs, "context-name", "", "name of the context for the cluster on HOST (default HOST)", flags.Text, flags.Into(&opts.remote.Context))
@@ -80,6 +80,10 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	if err != nil {
 		return err
 	}
+	recovers, err := isRecovery(ctx, local, &opts.request)
+	if err != nil {
+		return err
+	}
 	r, err := local.InitCluster(ctx, &opts.request)
 	if err != nil {
 		return err
@@ -88,7 +92,7 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	for _, warning := range r.GetWarnings() {
 		env.Warn(warning)
 	}
-	if opts.request.GetForceNewCluster() {
+	if recovers {
 		fmt.Fprintf(env.Out, "The cluster continues with node %s as its only manager.\n%s\n", r.GetNodeId(), recovery.NextSteps)
 	} else {
 		fmt.Fprintf(env.Out, "Created a cluster with node %s as its first manager.\n\n", r.GetNodeId())
@@ -99,13 +103,22 @@ func runInit(ctx context.Context, env *command.Env, opts *initOptions) error {
 	joinHelp(env.Out, "worker", r.GetWorkerToken(), r.GetControlAddr())
 	fmt.Fprintln(env.Out, "To add a manager, run \"muster swarm join-token manager\" and follow the instructions.")
 	switch {
-	case opts.request.GetForceNewCluster() && len(opts.settings) > 0:
+	case recovers && len(opts.settings) > 0:
 		// A forced init keeps the old cluster's settings, so apply the flags as an update.
 		return runUpdate(ctx, env, opts.settings)
 	case opts.request.GetSpec().GetAutolock():
 		return unlockkey.Confirm(ctx, env)
 	}
 	return nil
+}
+
+// isRecovery reports whether a request continues the node's cluster. Without a cluster, a forced init is a plain one.
+func isRecovery(ctx context.Context, local nodepb.LocalServiceClient, r *nodepb.InitClusterRequest) (bool, error) {
+	if !r.GetForceNewCluster() {
+		return false, nil
+	}
+	status, err := local.GetStatus(ctx, &nodepb.GetStatusRequest{})
+	return status.GetNodeId() != "", err
 }
 
 // joinHelp prints the command that adds a node.

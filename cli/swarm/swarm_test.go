@@ -41,6 +41,11 @@ func serve(t *testing.T, d *daemon) clitest.Daemon {
 	})
 }
 
+// GetStatus reports that the node is in a cluster.
+func (*daemon) GetStatus(context.Context, *nodepb.GetStatusRequest) (*nodepb.GetStatusResponse, error) {
+	return &nodepb.GetStatusResponse{NodeId: "node"}, nil
+}
+
 // InitCluster returns a token.
 func (d *daemon) InitCluster(_ context.Context, r *nodepb.InitClusterRequest) (*nodepb.InitClusterResponse, error) {
 	d.init = r

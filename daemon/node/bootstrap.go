@@ -17,7 +17,7 @@ func (n *Node) bootstrap(ctx context.Context, r *nodepb.InitClusterRequest) (*no
 		return nil, err
 	}
 	defer end()
-	if r.GetForceNewCluster() {
+	if r.GetForceNewCluster() && n.member.Load() != nil {
 		return recoverer{node: n}.forceNewCluster(ctx, r)
 	}
 	if err := n.checkNotMember(); err != nil {
@@ -43,6 +43,10 @@ func (n *Node) bootstrap(ctx context.Context, r *nodepb.InitClusterRequest) (*no
 	warnings, err := h.CheckPorts(n.cfg.Network.Listen, s, address.Ports{Gossip: n.cfg.GossipPort, DataPath: f.Cluster.GetDataPathPort(), Encrypted: r.GetEncryptDataPath()})
 	if err != nil {
 		return nil, err
+	}
+	if r.GetForceNewCluster() {
+		warnings = append(warnings, `this host had no cluster to recover, so the new cluster is empty: to recover another one, `+
+			`run "muster swarm leave --force" here, and then "muster swarm recover" on one of its managers`)
 	}
 	if s.CheckNAT(r.GetDataPathAddr()) != nil {
 		warnings = append(warnings, fmt.Sprintf(`%s is not assigned to an interface of this host: unless a router translates it to %s, `+

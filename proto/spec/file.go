@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/muster/muster/internal/kube/kubename"
@@ -142,7 +143,7 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return invalid("%s: target %s: cannot mount inside a kernel file system", name, at)
 		}
 		if mode := file.Mode(ref); mode > 0o777 {
-			return invalid("%s: mode %#o: use 0 to 0777", name, mode)
+			return invalid("%s: mode %#o: use 0 to 0777%s", name, mode, decimalModeHint(uint64(mode)))
 		}
 		if max(ref.GetUid(), ref.GetGid()) == math.MaxUint32 { // the kernel treats this ID as "no change"
 			return invalid("%s: owner %d:%d: use numbers up to %d", name, ref.GetUid(), ref.GetGid(), uint32(math.MaxUint32-1))
@@ -154,6 +155,16 @@ func validateFiles(list []*clusterpb.FileReference) error {
 		}
 	}
 	return nil
+}
+
+// decimalModeHint explains a mode whose decimal digits are a valid octal mode. JSON and HCL have no octal numbers, so
+// clients send 600 for 0600.
+func decimalModeHint(mode uint64) string {
+	meant, err := strconv.ParseUint(strconv.FormatUint(mode, 10), 8, 32)
+	if err != nil || meant > 0o777 {
+		return ""
+	}
+	return fmt.Sprintf("; the number %d is decimal: for %#o, send %[2]d", mode, meant)
 }
 
 // conceals reports whether the target of a secret or config makes it impossible to mount anything else at the given

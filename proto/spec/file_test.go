@@ -40,6 +40,8 @@ func TestValidateFileReferences(t *testing.T) {
 		"target too long":                      {[]*clusterpb.FileReference{ref("a", "/"+strings.Repeat("x", 5000))}, "use the path of a file"},
 		"newline in the target":                {[]*clusterpb.FileReference{ref("a", "/x\n/y")}, "use one line"},
 		"set-user-id":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Mode: new(uint32(0o4755))}}, "secret a: mode 04755: use 0 to 0777"},
+		"decimal 600":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Mode: new(uint32(600))}}, "mode 01130: use 0 to 0777; the number 600 is decimal: for 0600, send 384"},
+		"decimal 777":                          {[]*clusterpb.FileReference{{Kind: file.Config, Name: "a", Mode: new(uint32(777))}}, "for 0777, send 511"},
 		"invalid UID":                          {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Uid: math.MaxUint32}}, "owner 4294967295:0"},
 		"too many":                             {make([]*clusterpb.FileReference, 129), "129 secrets and configs: a container can have at most 128"},
 	}

@@ -60,6 +60,7 @@ func TestBuilder(t *testing.T) {
 		expectNoFileContains(t, manager.Dir, "only-in-the-client")
 		root.expect(t, "FROM busybox\nRUN --security=insecure true", "muster build --allow security.insecure .", "security.insecure is not allowed.*exit 1")
 	})
+	t.Run("builds and containers get the client's proxies", func(t *testing.T) { useProxies(t, root) })
 	t.Run("errors show the line", func(t *testing.T) {
 		root.expect(t, "FROM busybox\nRUNN true", "muster build .; docker build .", "Dockerfile:2.*parse error on line 2: unknown instruction.*exit 1")
 		root.expect(t, "FROM busybox\nRUN exit 7", "docker build .", "Dockerfile:2.*'/bin/sh -c exit 7' returned a non-zero code: 7\nexit 7")
@@ -104,6 +105,22 @@ func TestBuilder(t *testing.T) {
 		root.expect(t, "FROM busybox\nRUN echo cached >/f", "muster build -q .", `^sha256:\w+\n$`)
 		root.expect(t, "", "docker builder prune -af && docker system df", `Total reclaimed space: [1-9].*Build Cache +0 `)
 	})
+}
+
+// useProxies checks that each way to build or to create a container applies the proxies in Docker's config.json.
+func useProxies(t *testing.T, root buildShell) {
+	t.Helper()
+	root.Dir = t.TempDir()
+	s := buildShell{root.With("DOCKER_CONFIG="+root.Dir, "BUILDKIT_PROGRESS=plain")}
+	s.expect(t, "", `printf '\357\273\277{"proxies": {"default": {"httpsProxy": "http://proxy.invalid", "noProxy": "lan"}}}' >config.json &&
+		echo 'services: {web: {build: {context: ., network: host}, command: [env]}}' >compose.yaml`, "^$")
+	for i, build := range []string{"build .", "build --network host .", "compose -p proxied build", "stack deploy --build --detach proxied"} {
+		s.expect(t, fmt.Sprintf("FROM busybox\nRUN echo %d $https_proxy $NO_PROXY", i), "muster "+build+" && echo built", ` http://proxy.invalid lan\n.*built\n$`)
+	}
+	s.expect(t, "", "muster stack rm proxied && muster image inspect proxied-web | grep -c proxy.invalid", `\n0\nexit 1`)
+	for _, run := range []string{"run --rm busybox env", "start -a $(muster create --rm busybox env)", "compose -p proxied run --rm -T web"} {
+		s.expect(t, "", "muster "+run, `https_proxy=http://proxy.invalid\n`)
+	}
 }
 
 // interruptBuilds tries several ways of interrupting a build during a RUN step.

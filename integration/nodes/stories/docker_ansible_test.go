@@ -43,4 +43,6 @@ func TestAnsible(t *testing.T) {
 		prints node2 running web '{{.Node}}'
 		prints 'red s3cret welcome' muster exec web.1 sh -c 'echo $COLOR $(cat /run/secrets/key) $(cat /page)'`)
 	play("all,read", `node1 +: ok=13 +changed=0 .*\nnode2 +: ok=1 +changed=0 `)
+	play("last", `node1 +: ok=3 +changed=3 `)
+	runScript(t, rack.client, `eventually prints manager,manager muster node inspect --format '{{.Spec.Role}}' node1 node2`)
 }

@@ -1,5 +1,5 @@
 # Each module compares what it reads back with what is written here, so the service
-# sets many options. The tag "never" marks what only the second run does.
+# sets many options. The tag "never" marks what only later runs do.
 - hosts: manager
   gather_facts: false
   collections: [community.docker]
@@ -56,3 +56,9 @@
               - web.service.Endpoint.Ports[0].PublishedPort == 8080
               - stacks.results[0].Name == 'shop'
               - shop.results[0].Name == 'shop_front.1'
+
+    - tags: [never, last]
+      block:
+        - docker_swarm_service: {name: web, state: absent}
+        - docker_network: {name: back, state: absent}
+        - docker_node: {hostname: node2, role: manager}

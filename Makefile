@@ -365,6 +365,11 @@ snapshots: setup-tests build ## Recover Postgres, MariaDB and SQLite from 20 sna
 production: setup-tests build ## Follow the production guide on real nodes, through the loss of all servers.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run '^TestProduction$$' $(STORIES)
 
+.PHONY: terraform
+terraform: setup-tests build ## Apply, update and destroy the Terraform configuration of the integrations guide with OpenTofu.
+	@tools/setup-clients --terraform
+	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run '^TestTerraform$$' $(STORIES)
+
 .PHONY: no-false-findings
 no-false-findings: setup build ## Check that a healthy cluster under load has no finding for 30 minutes.
 	MUSTER_LONG=1 $(ON_REAL_NODES) -v -run TestNoFalseFindings $(STORIES)
@@ -416,7 +421,7 @@ fault-schedules: ## Run SCHEDULES (1000) random schedules of each kind in proces
 LONG_SCENARIOS := long-scenarios-0 long-scenarios-1 long-scenarios-2 long-scenarios-3
 LONG_PARTS := race-cluster race-packages fault-schedules long-packages $(LONG_SCENARIOS) no-false-findings quiet-night \
 	quiet-workloads healthy-workloads kube-diff docker-diff handover long-failovers long-soak $(VM_PARTS) test-debian13 test-arm64 test-wine \
-	$(ARM64_PARTS) fuzz
+	terraform $(ARM64_PARTS) fuzz
 
 .PHONY: long-tests long-packages long-failovers long-soak $(LONG_SCENARIOS)
 long-tests: ## Run the tests that CI omits, even if a part fails. PARTS selects parts. Needs root, and takes hours.
@@ -434,10 +439,10 @@ long-failovers: setup-tests build
 long-soak: setup-tests build
 	MUSTER_SOAK=15m $(ON_REAL_NODES) -v -skip '^Test(Handover|$(FAILOVER_TESTS))$$' ./integration/nodes/soak
 
-# The two skipped tests last half an hour each, and are parts of their own.
+# The skipped tests are parts of their own.
 $(LONG_SCENARIOS): long-scenarios-%: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller $(TOOLS)/nfpm
 	tests=$$(SHARD=$* tools/test-shard $(words $(LONG_SCENARIOS)) $(STORIES)); \
-		$(ON_REAL_NODES) -run "$$tests" -skip '^Test(NoFalseFindings|QuietNight)$$' $(STORIES)
+		$(ON_REAL_NODES) -run "$$tests" -skip '^Test(NoFalseFindings|QuietNight|Terraform)$$' $(STORIES)
 
 .PHONY: fuzz
 fuzz: ## Fuzz every parser for FUZZTIME (10s) each.

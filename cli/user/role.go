@@ -28,6 +28,10 @@ the objects that match every part of a scope; * matches any characters:
   viewer,label=team=payments
   operator,name=db-*,label=env=test
 
+A name with a slash selects the images under that path, in any registry:
+
+  deployer,name=acme/shop
+
 The role network-user lets a deployer connect services to a shared network:
 
   network-user,name=proxy`
@@ -62,7 +66,10 @@ func newGrantCommand(env *command.Env, verb, short string, add func(*accesspb.Up
 				add(request, g)
 			}
 			return forEach(env, func(ctx context.Context, users userClient, _ string) error {
-				_, err := users.UpdateUser(ctx, request)
+				response, err := users.UpdateUser(ctx, request)
+				for _, warning := range response.GetWarnings() {
+					env.Warn(warning)
+				}
 				return err
 			})(cmd, args[:1])
 		},

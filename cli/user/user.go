@@ -44,7 +44,10 @@ func newCreateCommand(env *command.Env) *cobra.Command {
 		Args:  command.ExactArgs(1),
 		RunE: forEach(env, func(ctx context.Context, users userClient, name string) error {
 			request.Name = name
-			_, err := users.CreateUser(ctx, request)
+			response, err := users.CreateUser(ctx, request)
+			for _, warning := range response.GetWarnings() {
+				env.Warn(warning)
+			}
 			return err
 		}),
 	}

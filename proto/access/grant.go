@@ -116,6 +116,9 @@ func ValidateGrant(g *clusterpb.Grant) error {
 	if n := len(FormatGrant(g)); n > maxGrant {
 		return errtext.Invalidf("role and scope are %d bytes long: at most %d are allowed", n, maxGrant)
 	}
+	if strings.Contains(g.GetNamePattern(), "/") {
+		return validateImagePath(g)
+	}
 	for _, pattern := range []string{g.GetStack(), g.GetNamePattern()} {
 		if pattern != "" && !isWord(pattern, "_.-*") {
 			return errtext.Invalidf("pattern %s: use letters, digits and _.-, and * for any characters", text.Quote(pattern))

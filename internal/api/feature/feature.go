@@ -90,6 +90,8 @@ const (
 	Silences    = Gate(format.Sixth)
 	OneOffTasks = Gate(format.Sixth)
 
+	ImagePaths = Gate(format.Sixth) // scopes such as name=acme/shop
+
 	NarrowGuards = Gate(format.Sixth) // overrides, warm-ups, used ports and checked rollbacks
 	Releases     = Gate(format.Sixth) // image updates of stacks, kept anonymous volumes and delayed retentions
 )

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/image/imagescope"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -47,7 +48,7 @@ func (s *Server) UpdateCluster(ctx context.Context, r *controlpb.UpdateClusterRe
 	written, err := once.Write[*clusterpb.Cluster]{
 		Pinned: r.GetVersion() != 0,
 		Decide: func(st *state.State) (*raftpb.Change, error) {
-			if err := cmp.Or(spec.ValidateCluster(r.GetSpec()), oidc.Validate(r.GetSpec().GetOidc())); err != nil {
+			if err := cmp.Or(spec.ValidateCluster(r.GetSpec()), validateOIDC(st, r.GetSpec().GetOidc())); err != nil {
 				return nil, err
 			}
 			next, err := s.authority(st).Configure(ctx, r.GetSpec())
@@ -62,4 +63,12 @@ func (s *Server) UpdateCluster(ctx context.Context, r *controlpb.UpdateClusterRe
 		return nil, err
 	}
 	return &controlpb.UpdateClusterResponse{Cluster: written}, nil
+}
+
+func validateOIDC(st *state.State, settings *clusterpb.OIDC) error {
+	err := oidc.Validate(settings)
+	for _, g := range settings.GetGroups() {
+		err = cmp.Or(err, imagescope.CheckFormat(st.Cluster(), g.GetGrant()))
+	}
+	return err
 }

@@ -9,7 +9,6 @@ import (
 	"github.com/muster/muster/manager/ca"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/oidc"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
@@ -25,7 +24,7 @@ func (s *Server) RotateRootCA(ctx context.Context, r *controlpb.RotateRootCARequ
 				feature.RootRotation.Require(st.Cluster(), "rotating the root certificate"),
 				once.CheckVersion("the cluster", st.Cluster().GetVersion(), r.GetVersion()),
 				spec.ValidateCluster(next),
-				oidc.Validate(next.GetOidc()),
+				validateOIDC(st, next.GetOidc()),
 			)
 			if err != nil {
 				return nil, err

@@ -11,8 +11,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/image/imagescope"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -45,15 +47,19 @@ func (s *Server) GetUser(_ context.Context, r *accesspb.GetUserRequest) (*access
 
 // CreateUser creates a user without credentials.
 func (s *Server) CreateUser(ctx context.Context, r *accesspb.CreateUserRequest) (*accesspb.CreateUserResponse, error) {
-	return &accesspb.CreateUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
+	err := s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
 		u := &clusterpb.User{Name: r.GetName()}
-		return state.PutUser(u), cmp.Or(grant(u, r.GetGrants()), feature.Users.Require(st.Cluster(), "creating users"))
+		return state.PutUser(u), cmp.Or(grant(st, u, r.GetGrants()), feature.Users.Require(st.Cluster(), "creating users"))
 	})
+	if err != nil {
+		return nil, err
+	}
+	return &accesspb.CreateUserResponse{Warnings: imagescope.Warnings(claims.Users(s.Store.State()), r.GetName(), r.GetGrants())}, nil
 }
 
 // UpdateUser changes the grants of a user, or disables or enables the user.
 func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) (*accesspb.UpdateUserResponse, error) {
-	return &accesspb.UpdateUserResponse{}, s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
+	err := s.write(ctx, func(st *state.State) (*raftpb.Change, error) {
 		u, err := find(st, r.GetName())
 		if err != nil {
 			return nil, err
@@ -73,8 +79,12 @@ func (s *Server) UpdateUser(ctx context.Context, r *accesspb.UpdateUserRequest) 
 		if r.Disabled != nil {
 			u.Disabled = r.GetDisabled()
 		}
-		return state.PutUser(u), grant(u, r.GetAddGrants())
+		return state.PutUser(u), grant(st, u, r.GetAddGrants())
 	})
+	if err != nil {
+		return nil, err
+	}
+	return &accesspb.UpdateUserResponse{Warnings: imagescope.Warnings(claims.Users(s.Store.State()), r.GetName(), r.GetAddGrants())}, nil
 }
 
 // RemoveUser removes a user and revokes its credentials.
@@ -91,8 +101,11 @@ func (s *Server) write(ctx context.Context, decide func(*state.State) (*raftpb.C
 }
 
 // grant adds the missing grants to u and validates u.
-func grant(u *clusterpb.User, grants []*clusterpb.Grant) error {
+func grant(st *state.State, u *clusterpb.User, grants []*clusterpb.Grant) error {
 	for _, g := range grants {
+		if err := imagescope.CheckFormat(st.Cluster(), g); err != nil {
+			return err
+		}
 		if !access.HasGrant(u.GetGrants(), g) {
 			u.Grants = append(u.Grants, g)
 		}

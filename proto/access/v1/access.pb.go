@@ -272,7 +272,9 @@ func (x *CreateUserRequest) GetGrants() []*v1.Grant {
 }
 
 type CreateUserResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// warnings are as in UpdateUserResponse.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -305,6 +307,13 @@ func (x *CreateUserResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use CreateUserResponse.ProtoReflect.Descriptor instead.
 func (*CreateUserResponse) Descriptor() ([]byte, []int) {
 	return file_access_v1_access_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CreateUserResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type UpdateUserRequest struct {
@@ -378,7 +387,9 @@ func (x *UpdateUserRequest) GetDisabled() bool {
 }
 
 type UpdateUserResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// warnings name the other users with whom the added grants share image names, but not services.
+	Warnings      []string `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -411,6 +422,13 @@ func (x *UpdateUserResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use UpdateUserResponse.ProtoReflect.Descriptor instead.
 func (*UpdateUserResponse) Descriptor() ([]byte, []int) {
 	return file_access_v1_access_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *UpdateUserResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type RemoveUserRequest struct {
@@ -1104,16 +1122,18 @@ const file_access_v1_access_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\"X\n" +
 	"\x11CreateUserRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12)\n" +
-	"\x06grants\x18\x02 \x03(\v2\x11.cluster.v1.GrantR\x06grants\"\x14\n" +
-	"\x12CreateUserResponse\"\xc5\x01\n" +
+	"\x06grants\x18\x02 \x03(\v2\x11.cluster.v1.GrantR\x06grants\"0\n" +
+	"\x12CreateUserResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"\xc5\x01\n" +
 	"\x11UpdateUserRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x120\n" +
 	"\n" +
 	"add_grants\x18\x02 \x03(\v2\x11.cluster.v1.GrantR\taddGrants\x126\n" +
 	"\rremove_grants\x18\x03 \x03(\v2\x11.cluster.v1.GrantR\fremoveGrants\x12\x1f\n" +
 	"\bdisabled\x18\x04 \x01(\bH\x00R\bdisabled\x88\x01\x01B\v\n" +
-	"\t_disabled\"\x14\n" +
-	"\x12UpdateUserResponse\"-\n" +
+	"\t_disabled\"0\n" +
+	"\x12UpdateUserResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings\"-\n" +
 	"\x11RemoveUserRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x14\n" +
 	"\x12RemoveUserResponse\"\xcc\x01\n" +

@@ -36,15 +36,18 @@ func createUser(ctx context.Context, r *ui.Request, form url.Values) (string, er
 		return "", err
 	}
 	name := strings.TrimSpace(form.Get("name"))
-	_, err = users(r).CreateUser(ctx, &accesspb.CreateUserRequest{Name: name, Grants: []*clusterpb.Grant{g}})
+	response, err := users(r).CreateUser(ctx, &accesspb.CreateUserRequest{Name: name, Grants: []*clusterpb.Grant{g}})
+	r.Warnings = response.GetWarnings()
 	return userPath(name), err
 }
 
 func grantRole(ctx context.Context, r *ui.Request, form url.Values) (string, error) {
 	g, err := grantOf(form)
-	if err == nil {
-		_, err = users(r).UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: r.Name, AddGrants: []*clusterpb.Grant{g}})
+	if err != nil {
+		return "", err
 	}
+	response, err := users(r).UpdateUser(ctx, &accesspb.UpdateUserRequest{Name: r.Name, AddGrants: []*clusterpb.Grant{g}})
+	r.Warnings = response.GetWarnings()
 	return "", err
 }
 

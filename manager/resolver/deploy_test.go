@@ -1,6 +1,7 @@
 package resolver_test
 
 import (
+	"cmp"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -39,6 +40,8 @@ type deployment struct {
 	// status, if not 0, is the HTTP status that the registry returns for every request.
 	status   atomic.Int32
 	sawLogin atomic.Bool
+	// latest, if set, replaces currentDigest.
+	latest atomic.Pointer[string]
 }
 
 func newDeployment(t *testing.T, loaded bool) *deployment {
@@ -74,7 +77,7 @@ func (d *deployment) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodHead:
 		w.Header().Set("Content-Type", ocispec.MediaTypeImageIndex)
 		w.Header().Set("Content-Length", "7")
-		w.Header().Set("Docker-Content-Digest", currentDigest)
+		w.Header().Set("Docker-Content-Digest", *cmp.Or(d.latest.Load(), &currentDigest))
 	default:
 		w.WriteHeader(http.StatusTooManyRequests)
 	}

@@ -52,6 +52,8 @@ func (d *deployment) run(steps string) {
 			i.Digest = staleDigest
 		case "deployer":
 			i.Name += "@" + rebuiltDigest
+		case "deployer-push":
+			i.Name, i.Loaded = i.GetName()+"@"+rebuiltDigest, false
 		case "push", "pull":
 			i.Loaded = false
 			d.status.Store(0)

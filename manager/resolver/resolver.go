@@ -195,7 +195,7 @@ func findHolders(s *state.State, name string) (h holders) {
 				h.copies[i.GetDigest()] = true
 			}
 			switch {
-			case i.GetName() != name && i.GetName() != name+"@"+i.GetDigest(): // NAME@DIGEST is a deployer's tag: see authz.WithTagCheck
+			case i.GetName() != name && i.GetName() != name+"@"+i.GetDigest(): // NAME@DIGEST is a deployer's tag: see authz.WithImageCheck
 			case n.GetRole() != clusterpb.NodeRole_NODE_ROLE_MANAGER:
 				h.worker = n.GetDescription().GetHostname()
 				if image.Given(i) {

@@ -1,6 +1,8 @@
 package resolver_test
 
 import (
+	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -62,4 +64,37 @@ func TestDeployersTagRunsOnlyWithinTheirRights(t *testing.T) {
 			{Name: d.image + "@" + staleDigest, Digest: staleDigest, Loaded: true, TaggedAt: 1},
 		}}}))
 	expect("reported by a worker", "", write(&clusterpb.ContainerSpec{Image: d.image, Privileged: true, Args: []string{"newer"}}))
+}
+
+// Two teams may write the same names, and neither may update the service.
+func TestRegistrysImageIsNotADeployersTag(t *testing.T) {
+	const rejected = "ann (deployer,name=app) may write that name, but may not update service web"
+	for name, test := range map[string]struct {
+		steps, registry string
+		status          int32
+		err             string
+	}{
+		"built":                       {"deployer m 21", currentDigest, 0, rejected},
+		"built, registry down":        {"deployer m 21", rebuiltDigest, http.StatusServiceUnavailable, rejected},
+		"built again elsewhere":       {"deployer m 21, deployer-push m 21, deployer n 22", currentDigest, 0, rejected},
+		"pushed by another client":    {"deployer m 21", rebuiltDigest, 0, ""},
+		"pushed":                      {"deployer m 21, deployer-push m 21", rebuiltDigest, 0, ""},
+		"pushed, registry down":       {"deployer m 21, deployer-push m 21", rebuiltDigest, http.StatusServiceUnavailable, ""},
+		"pushed, and then removed":    {"deployer m 21, deployer-push m 21, rmi m", rebuiltDigest, 0, ""},
+		"pushed, manager was removed": {"deployer m 21, deployer-push m 21, remove m", rebuiltDigest, 0, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newRebuild(t)
+			d.store.Commit(state.PutUser(&clusterpb.User{Name: "ann", Grants: []*clusterpb.Grant{{Role: access.Deployer, NamePattern: "app"}}}))
+			d.run(test.steps)
+			d.latest.Store(&test.registry)
+			d.status.Store(test.status)
+			for _, write := range []func(*clusterpb.ServiceSpec, bool, bool) ([]string, error){d.deploy, d.write} {
+				_, err := write(specOf(&clusterpb.ContainerSpec{Image: d.image, Args: []string{fmt.Sprint(d.store.State().Index)}}), false, false)
+				if (err != nil) != (test.err != "") || err != nil && !strings.Contains(err.Error(), test.err) {
+					t.Errorf("error = %v, want %q", err, test.err)
+				}
+			}
+		})
+	}
 }

@@ -42,7 +42,7 @@ func (s *Server) updateImages(ctx context.Context, ref string, retry bool) (*con
 	}
 	var others []*clusterpb.Service
 	w, err := s.perform(ctx, once.Write[*clusterpb.Service]{
-		Decide: authz.WithTagCheck(ctx, decide),
+		Decide: authz.WithImageCheck(ctx, s.Images, decide),
 		Answer: func(st *state.State, changed string) (*clusterpb.Service, error) {
 			svc, err := lookUpRedacted(st, ref)
 			if changed != "" {

@@ -101,7 +101,7 @@ type written struct {
 
 // write performs a write of one service.
 func (s *Server) write(ctx context.Context, pinned bool, decide func(*state.State) (*raftpb.Change, error)) (written, error) {
-	return s.perform(ctx, once.Write[*clusterpb.Service]{Pinned: pinned, Decide: authz.WithTagCheck(ctx, decide), Answer: lookUpRedacted})
+	return s.perform(ctx, once.Write[*clusterpb.Service]{Pinned: pinned, Decide: authz.WithImageCheck(ctx, s.Images, decide), Answer: lookUpRedacted})
 }
 
 func (s *Server) perform(ctx context.Context, w once.Write[*clusterpb.Service]) (written, error) {

@@ -58,7 +58,7 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 // plan returns the service after an update, and the update's effect on each slot.
 func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State) (*raftpb.Change, error)) (written, []*controlpb.PlannedSlot, error) {
 	st, review := s.Store.State(), admit.Result{}
-	after, err := once.Write[string]{Decide: authz.WithTagCheck(ctx, decide), Review: &review}.Try(ctx, st)
+	after, err := once.Write[string]{Decide: authz.WithImageCheck(ctx, s.Images, decide), Review: &review}.Try(ctx, st)
 	if err != nil {
 		return written{}, nil, err
 	}

@@ -137,7 +137,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 	}
 	w := once.Write[*controlpb.StackPlan]{
 		Review: &review,
-		Decide: authz.WithTagCheck(ctx, func(st *state.State) (_ *raftpb.Change, err error) {
+		Decide: authz.WithImageCheck(ctx, s.Images, func(st *state.State) (_ *raftpb.Change, err error) {
 			if err := kubeowned.CheckCompose(st, name); err != nil {
 				return nil, err
 			}

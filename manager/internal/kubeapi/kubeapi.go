@@ -42,7 +42,7 @@ type Server struct {
 func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsRequest) (*kubepb.WriteDocumentsResponse, error) {
 	resp := &kubepb.WriteDocumentsResponse{}
 	var review admit.Result // stays empty for a repeated request
-	decide := authz.WithTagCheck(ctx, func(st *state.State) (change *raftpb.Change, err error) {
+	decide := authz.WithImageCheck(ctx, s.Images, func(st *state.State) (change *raftpb.Change, err error) {
 		change, resp.Warnings, err = plan.Documents(st, resolver.Stored, r)
 		if err == nil {
 			err = volume.CheckRetired(ctx, st, s.Node, r.GetStack(), change.GetChangeStack().GetRetired())

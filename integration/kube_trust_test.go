@@ -61,7 +61,7 @@ func TestKubeTrustedBindings(t *testing.T) {
 		t.Log("an annotation has no effect unless an admin added it")
 		write(dev, trustingNamespace, succeeds, "is ignored")
 		write(ctx, trustingNamespace, succeeds, "is ignored")
-		write(hook, writeSecret, unheld)
+		write(hook, writeSecret, unheld, "is ignored", "trust-bindings-.*, and then .*"+trustSetting)
 		write(ctx, plainNamespace, succeeds)
 		socket.expect(dev, exec, succeeds)
 		write(ctx, trustingNamespace, succeeds, "deployments/hook in namespace shop gains these rights")
@@ -76,9 +76,75 @@ func TestKubeTrustedBindings(t *testing.T) {
 			write(dev, fields, needsAdmin)
 		}
 		write(hook, writeSecret, succeeds)
-		write(dev, shopBinding("more", "ClusterRole", "admin", "hook"), succeeds)
-		write(hook, accountWorkload("new", "privileged:true"), "admins wrote every role and binding")
+
+		t.Log("a binding of another author is rejected, or ends the trust with a warning")
+		more := shopBinding("more", "Role", "hook", "hook")
+		write(dev, more, needsAdmin, "shop/hook untrusted")
+		write(hook, more, succeeds, "shop/hook untrusted .* must delete rolebindings/more")
+		write(hook, accountWorkload("new", "privileged:true"), "admins wrote every role and binding .* must delete rolebindings/more")
 		socket.expect(dev, exec, unheld)
+	})
+}
+
+func TestKubeTrustDoesNotEndSilently(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		socket := dialSocket(c, c.Leader())
+		defer socket.Close()
+		dev := call.AsPerson(ctx, addUser(ctx, c, "dev", "deployer").ID(), "")
+		const (
+			untrusted = "shop/app untrusted in namespace shop"
+			rules     = `"rules":[{"verbs":["update"],"apiGroups":["coordination.k8s.io"],"resources":["leases"]}]`
+			role      = `put{resource:"clusterroles" name:"leases" content:'{` + rules + `}'}`
+			forAll    = `put{resource:"rolebindings" name:"all" content:'{"roleRef":{"name":"leases"},"subjects":[{"kind":"Group","name":"system:serviceaccounts:shop"}]}'}`
+			aggregate = `put{resource:"clusterroles" name:"part" content:'{"metadata":{"labels":{"rbac.authorization.k8s.io/aggregate-to-edit":"true"}},` + rules + `}'}`
+		)
+		bindings := kubeWrite("shop", shopBinding("app", "ClusterRole", "edit", "app"))
+		unbind := kubeWrite("shop", `delete{resource:"rolebindings" name:"app"}`)
+		socket.expect(ctx, kubeWrite("", role), succeeds)
+		socket.expect(ctx, kubeWrite("shop", trustingNamespace+shopBinding("cron", "ClusterRole", "leases", "cron")), succeeds, "!untrusted")
+		socket.expect(ctx, bindings, succeeds, "!untrusted")
+
+		socket.expect(dev, kubeWrite("shop", forAll), needsAdmin, untrusted)
+		socket.expect(dev, kubeWrite("", aggregate), needsAdmin, untrusted)
+		for _, fields := range []string{role, `delete{resource:"clusterroles" name:"leases"}`} {
+			socket.expect(dev, kubeWrite("", fields), needsAdmin, "shop/cron untrusted")
+		}
+
+		c.T().Log("other accounts, and rights that only read, leave the trust alone")
+		socket.expect(dev, kubeWrite("shop", shopBinding("own", "ClusterRole", "edit", "own")+shopBinding("view", "ClusterRole", "view", "app")), succeeds, "!untrusted")
+
+		c.T().Log("an admin gets a warning, unless the write only removes a binding")
+		socket.expect(ctx, kubeWrite("shop", plainNamespace), succeeds, untrusted, trustSetting)
+		socket.expect(ctx, kubeWrite("shop", trustingNamespace), succeeds, "!untrusted")
+		socket.expect(ctx, unbind, succeeds, "!untrusted")
+		socket.expect(dev, kubeWrite("shop", shopBinding("early", "ClusterRole", "leases", "app")), succeeds)
+		socket.expect(ctx, bindings, succeeds, untrusted, "must delete rolebindings/early")
+	})
+}
+
+func TestKubeTrustCoversAccountsAndRuns(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		socket := dialSocket(c, c.Leader())
+		defer socket.Close()
+		dev := call.AsPerson(ctx, addUser(ctx, c, "dev", "deployer,stack=shop").ID(), "")
+		cronJob := strings.Replace(accountWorkload("web", ""), "replicated{replicas:1}", `replicated_job{completions:1} job{schedule:"0 0 1 1 *" overlap:OVERLAP_REPLACE}`, 1)
+		account := func(verb, name string) string {
+			return kubeWrite("shop", fmt.Sprintf(`%s{resource:"serviceaccounts" name:%q}`, verb, name))
+		}
+		runs := []string{`RunService service:"shop_web"`, `RestartStack stack:"shop" services:"shop_web"`}
+		socket.expect(ctx, kubeWrite("shop", plainNamespace+shopBinding("app", "ClusterRole", "edit", "app")), succeeds)
+		socket.expect(ctx, kubeWrite("shop", `put{resource:"deployments" name:"web"}`+cronJob), succeeds)
+		for _, request := range append(runs, account("put", "app"), account("delete", "app"), account("put", "app")) {
+			socket.expect(dev, request, succeeds)
+		}
+
+		socket.expect(ctx, kubeWrite("shop", trustingNamespace), succeeds)
+		for _, request := range append(runs, account("put", "app"), account("delete", "app")) {
+			socket.expect(dev, request, needsAdmin, "trusted through")
+			socket.expect(ctx, request, succeeds)
+		}
+		socket.expect(dev, account("put", "own"), succeeds)
+		socket.expect(dev, account("delete", "own"), succeeds)
 	})
 }
 

@@ -3,6 +3,7 @@ package authz
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -12,6 +13,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // checkAction checks a request of a service account against the account's bindings.
@@ -28,13 +30,25 @@ func unheldPrivilege(s *Scope, service access.Object, t *clusterpb.TaskSpec) str
 	if isTrusted(s, service.Labels[stack.Label]) {
 		return ""
 	}
-	var account string
+	return cmp.Or(privilege(s.st, service.Name, t), unheldAccount(s, service, t))
+}
+
+// unheldAccount describes the spec's service account if it has rights that the user does not hold, or returns "".
+func unheldAccount(s *Scope, service access.Object, t *clusterpb.TaskSpec) string {
 	if a, ok := accounts.Of(s.st, service.Name, service.Labels, t); ok {
 		if right := accounts.Policy(s.st).Unheld(s.user, a); right != "" {
-			account = fmt.Sprintf("the service account %s, which has rights that the user does not hold, such as %s,", a.Name, right)
+			return fmt.Sprintf("the service account %s, which has rights that the user does not hold, such as %s,", a.Name, right)
 		}
 	}
-	return cmp.Or(privilege(s.st, service.Name, t), account)
+	return ""
+}
+
+// checkNewRun treats another run of a job like a new Job of the same service account.
+func checkNewRun(s *Scope, old, next *clusterpb.Service) error {
+	if next.GetJob().GetLastNumber() <= old.GetJob().GetLastNumber() {
+		return nil
+	}
+	return s.adminOnly(serviceObject(next), unheldAccount(s, serviceObject(next), next.GetSpec().GetTask()))
 }
 
 // isTrusted reports whether the user is a service account that only its bindings limit in a namespace.
@@ -46,35 +60,37 @@ func isTrusted(s *Scope, namespace string) bool {
 // checkPrivileged is [access.CheckAdmin] for an action within a namespace. A service account cannot be an admin, but it
 // can be trusted.
 func checkPrivileged(s *Scope, namespace, action string) error {
-	if _, isPod := kuberbac.AccountOf(s.user); !isPod || namespace == "" {
+	a, isPod := kuberbac.AccountOf(s.user)
+	if !isPod || namespace == "" {
 		return access.CheckAdmin(s.user, action)
 	}
 	if isTrusted(s, namespace) {
 		return nil
 	}
-	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: %s needs a trusted binding: %s", action, trustRemedy(s, namespace)))
+	remedy := accounts.Policy(s.st).Remedy(a, namespace)
+	return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf("permission denied: %s needs a trusted binding: %s", action, remedy))
 }
 
-// trustRemedy describes how the user, which is a service account, can become trusted in a namespace.
-func trustRemedy(s *Scope, namespace string) string {
-	policy := accounts.Policy(s.st)
-	if !policy.TrustsBindings(namespace) {
-		return fmt.Sprintf(`an admin can make the bindings that admins wrote work as in Kubernetes with "kubectl annotate namespace %s %s=true"`,
-			namespace, kuberbac.TrustAnnotation)
+// checkLapses rejects a change that takes an admin's trust from an account, for example by binding it to another role.
+func checkLapses(d diff, touched []state.Ref) error {
+	if !slices.ContainsFunc(touched, func(ref state.Ref) bool { return ref.Kind == state.KindDocument }) {
+		return nil
 	}
-	remedy := kuberbac.TrustAnnotation + " applies only if admins wrote every role and binding that lets the account write: " +
-		"an admin must delete the others, and create them again"
-	if a, _ := kuberbac.AccountOf(s.user); !policy.TrustsBindings(a.Namespace) {
-		remedy += "; for a ClusterRoleBinding, namespace " + a.Namespace + " needs the annotation too"
-	}
-	return remedy
+	return checkEach(accounts.Policy(d.before.st).Lapses(accounts.Policy(d.after.st)), func(l kuberbac.Lapse) error {
+		account := "a service account of another namespace"
+		if access.Allows(d.before.user, access.ReadStack, access.Stack(l.Account.Namespace)) {
+			account = fmt.Sprintf("service account %s/%s", l.Account.Namespace, l.Account.Name)
+		}
+		return checkPrivileged(d.before, l.Namespace, fmt.Sprintf("a change that leaves %s untrusted in namespace %s, "+
+			"where %s requires that admins wrote all of the account's roles and bindings,", account, l.Namespace, kuberbac.TrustAnnotation))
+	})
 }
 
-// checkTrustedBindings protects a namespace that trusts its bindings, and the roles and bindings that admins wrote there.
-// Otherwise a deployer could remove a binding, take the account's token, and wait for an admin to apply the binding
-// again. next is nil if the document is deleted.
+// checkTrustedBindings protects a namespace that trusts its bindings, the roles and bindings that admins wrote there, and
+// their accounts. Otherwise a deployer could remove a binding, take the account's token, and wait for an admin to apply
+// the binding again. next is nil if the document is deleted.
 func checkTrustedBindings(s *Scope, old, next *clusterpb.Document) error {
-	if old.GetAuthor() == nil { // only a recorded author makes a document trusted
+	if old.GetAuthor() == nil && old.GetResource() != kuberbac.ServiceAccounts { // the others are trusted through their author
 		return nil
 	}
 	removesTrust := next == nil && old.GetAuthor().GetTrustsBindings()

@@ -53,7 +53,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		svc, _ := s.st.Service(t.GetServiceId())
 		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
 	}
-	return checkEach(outcome.Touched, func(ref state.Ref) error { return d.object(p, ref) })
+	return cmp.Or(checkEach(outcome.Touched, func(ref state.Ref) error { return d.object(p, ref) }), checkLapses(d, outcome.Touched))
 }
 
 // diff holds the user's scope before and after a change. A changed object must be in scope both before and after.
@@ -128,7 +128,7 @@ func (d diff) service(serviceID string) error {
 		return cmp.Or(d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.checkFallback(next), d.after.fallbackReferences(old, next),
 			checkRelease(d.after, next))
 	case startsTasks(old, next):
-		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next))
+		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), checkNewRun(d.after, old, next))
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
+const namespaceGroupPrefix = "system:serviceaccounts:"
+
 // Account identifies a service account.
 type Account struct{ Namespace, Name string }
 
@@ -33,7 +35,7 @@ func (a Account) String() string { return kubename.AccountPrefix + a.Namespace +
 
 // Groups returns the groups that the account belongs to.
 func (a Account) Groups() []string {
-	return []string{"system:serviceaccounts", "system:serviceaccounts:" + a.Namespace, "system:authenticated"}
+	return []string{"system:serviceaccounts", namespaceGroupPrefix + a.Namespace, "system:authenticated"}
 }
 
 func (a Account) subject() subject { return subject{Kind: "User", Name: a.String()} }

@@ -20,6 +20,8 @@ type Policy struct {
 	public     []Rule
 	// trusting has the namespaces on which an admin has set [TrustAnnotation].
 	trusting map[string]bool
+	// requesting has the namespaces that have [TrustAnnotation], even if it is ignored.
+	requesting map[string]bool
 }
 
 // grant is the effect of one binding. Its namespace is empty for a ClusterRoleBinding.
@@ -30,15 +32,18 @@ type grant struct {
 	role clusterpb.Role
 	// byAdmin is set if admins wrote both the binding and its role.
 	byAdmin bool
-	// hasForeignParts is set if some of the rules may come from other authors.
-	hasForeignParts bool
+	// foreign lists the binding, the role and its aggregated roles as RESOURCE/NAME, except for those that admins wrote.
+	foreign []string
 }
 
 func (g grant) appliesIn(namespace string) bool { return g.namespace == "" || g.namespace == namespace }
 
 // New returns the policy of the given documents, whose resources are [Namespaces] or among [Resources].
 func New(documents []*clusterpb.Document) *Policy {
-	p := &Policy{objects: make(map[key]object), grants: make(map[subject][]grant), public: publicRules(), trusting: make(map[string]bool)}
+	p := &Policy{
+		objects: make(map[key]object), grants: make(map[subject][]grant), public: publicRules(),
+		trusting: make(map[string]bool), requesting: make(map[string]bool),
+	}
 	for _, o := range builtIn() {
 		p.objects[o.key] = o
 	}
@@ -46,6 +51,7 @@ func New(documents []*clusterpb.Document) *Policy {
 	for _, d := range documents {
 		if d.GetResource() == Namespaces {
 			p.trusting[d.GetStack()] = d.GetAuthor().GetTrustsBindings()
+			p.requesting[d.GetStack()] = RequestsTrust(d)
 			continue
 		}
 		o := parse(d.GetStack(), d)
@@ -70,7 +76,7 @@ func New(documents []*clusterpb.Document) *Policy {
 
 func (p *Policy) bind(b object) {
 	role := p.objects[b.role()]
-	g := grant{namespace: b.key.namespace, byAdmin: b.isByAdmin() && role.isByAdmin(), hasForeignParts: p.hasForeignParts(role)}
+	g := grant{namespace: b.key.namespace, byAdmin: b.isByAdmin() && role.isByAdmin(), foreign: p.foreignObjects(b)}
 	g.rules, _ = authorRights(b).split(p.boundRules(b))
 	for _, r := range g.rules {
 		g.role = max(g.role, r.lowestRole(g.namespace))

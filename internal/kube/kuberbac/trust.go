@@ -16,6 +16,9 @@ const TrustAnnotation = "muster.kubernetes.io/trust-bindings"
 // Namespaces is the resource whose documents record [TrustAnnotation].
 const Namespaces = "namespaces"
 
+// ServiceAccounts is the resource of the accounts.
+const ServiceAccounts = "serviceaccounts"
+
 // RequestsTrust reports whether a Namespace has [TrustAnnotation].
 func RequestsTrust(d *clusterpb.Document) bool {
 	var o struct {
@@ -33,9 +36,13 @@ func (p *Policy) Trusts(a Account, namespace string) bool {
 	if !p.trusting[namespace] {
 		return false
 	}
-	writing := slices.DeleteFunc(p.grantsOf(a), func(g grant) bool { return !g.appliesIn(namespace) || !g.writes() })
-	isForeign := func(g grant) bool { return !p.isReserved(a, g) || g.hasForeignParts }
+	writing := p.writingGrants(a, namespace)
+	isForeign := func(g grant) bool { return !p.isReserved(a, g) || len(g.foreign) > 0 }
 	return len(writing) > 0 && !slices.ContainsFunc(writing, isForeign)
+}
+
+func (p *Policy) writingGrants(a Account, namespace string) []grant {
+	return slices.DeleteFunc(p.grantsOf(a), func(g grant) bool { return !g.appliesIn(namespace) || !g.writes() })
 }
 
 // Reserves reports whether only admins may use an account, because it is trusted or can become trusted.
@@ -43,8 +50,12 @@ func (p *Policy) Reserves(a Account) bool {
 	return slices.ContainsFunc(p.grantsOf(a), func(g grant) bool { return p.isReserved(a, g) })
 }
 
-// Protects reports whether an object is a role or binding that an admin wrote in a namespace that trusts its bindings.
+// Protects reports whether an object is a role or binding that an admin wrote in a namespace that trusts its bindings, or
+// an account that only admins may use.
 func (p *Policy) Protects(namespace, resource, name string) bool {
+	if resource == ServiceAccounts {
+		return p.Reserves(Account{namespace, name})
+	}
 	return p.trusting[namespace] && p.objects[key{resource, namespace, name}].isByAdmin()
 }
 
@@ -58,16 +69,16 @@ func (g grant) writes() bool { return slices.ContainsFunc(g.rules, Rule.writes) 
 
 func (o object) isByAdmin() bool { return o.author.GetRole() == access.Admin }
 
-// hasForeignParts reports whether a role aggregates a role that no admin wrote.
-func (p *Policy) hasForeignParts(role object) bool {
-	visited := make(map[key]bool)
-	p.collect(role, visited)
+// foreignObjects returns the objects that determine the rules of a binding, and that no admin wrote.
+func (p *Policy) foreignObjects(b object) (names []string) {
+	visited := map[key]bool{b.key: true}
+	p.collect(p.objects[b.role()], visited)
 	for k := range visited {
 		if !p.objects[k].isByAdmin() {
-			return true
+			names = append(names, k.resource+"/"+k.name)
 		}
 	}
-	return false
+	return names
 }
 
 // Writers returns the accounts that may write in a namespace through one of its RoleBindings, or that belong to the

@@ -1,6 +1,8 @@
 package kuberbac
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -47,5 +49,31 @@ func TestTrust(t *testing.T) {
 				t.Error("the setting reaches another namespace, or locks out admins")
 			}
 		})
+	}
+}
+
+func TestLapsesOfGroupsAndClusterBindings(t *testing.T) {
+	namespace := func(name string, trusted bool) *clusterpb.Document {
+		content := `{"metadata":{"annotations":{"` + TrustAnnotation + `":"true"}}}`
+		return &clusterpb.Document{Stack: name, Resource: Namespaces, Name: name, Content: []byte(content), Author: &clusterpb.Author{TrustsBindings: trusted}}
+	}
+	s := store{"shop": namespace("shop", true), "blog": namespace("blog", true)}
+	s.put("admin", "/clusterrolebindings/b", `"roleRef":{"name":"edit"},"subjects":[{"kind":"Group","name":"system:serviceaccounts:shop"}]`)
+	before := s.policy()
+	s.put("deployer", "blog/rolebindings/b", bindingTo("edit", "app"))
+	if got, want := before.Lapses(s.policy()), []Lapse{{app, "blog", true}}; !slices.Equal(got, want) {
+		t.Errorf("after a deployer's binding: %v, want %v", got, want)
+	}
+
+	before = s.policy()
+	s["shop"] = namespace("shop", false)
+	members := Account{"shop", "*"}
+	if got, want := before.Lapses(s.policy()), []Lapse{{members, "blog", true}, {members, "shop", true}, {app, "shop", true}}; !slices.Equal(got, want) {
+		t.Errorf("without the setting: %v, want %v", got, want)
+	}
+	for _, want := range []string{"namespace shop " + TrustAnnotation + "-", "namespace shop " + TrustAnnotation + "=true", "delete rolebindings/b,"} {
+		if got := s.policy().Remedy(app, "blog"); !strings.Contains(got, want) {
+			t.Errorf("the remedy %q lacks %q", got, want)
+		}
 	}
 }

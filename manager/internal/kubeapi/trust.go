@@ -17,9 +17,6 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-const ignoredTrust = "the annotation " + kuberbac.TrustAnnotation + " is ignored, because it was not added by an admin, or was added before " +
-	"the cluster's upgrade was finalized: an admin must remove it and add it again"
-
 // recordTrust stores whether the change's Namespace trusts its bindings, and reports whether the change turns that on.
 // Only the write that adds the annotation can do so. Otherwise an admin's label would confirm another user's annotation.
 func recordTrust(st *state.State, c *raftpb.ChangeStack, caller *clusterpb.User) (enabled bool, warnings []string, err error) {
@@ -37,10 +34,24 @@ func recordTrust(st *state.State, c *raftpb.ChangeStack, caller *clusterpb.User)
 		d.Author = nil
 		return false, nil, access.CheckAdmin(caller, "removing the annotation "+kuberbac.TrustAnnotation)
 	case !access.IsAdmin(caller) || kuberbac.RequestsTrust(old) || !feature.TrustedBindings.In(st.Cluster()):
-		return false, []string{ignoredTrust}, nil
+		return false, []string{kuberbac.IgnoredTrust(c.GetName())}, nil
 	}
 	d.Author = &clusterpb.Author{TrustsBindings: true}
 	return true, nil, nil
+}
+
+// trustWarnings names the accounts that a write leaves bound but untrusted. Package authz rejects such a write unless the
+// caller is an admin or a trusted account.
+func trustWarnings(before, after *state.State) (warnings []string) {
+	old := accounts.Policy(before)
+	next := accounts.Policy(after)
+	for _, l := range old.Lapses(next) {
+		if l.StillBound {
+			warnings = append(warnings, fmt.Sprintf("this change leaves service account %s/%s untrusted in namespace %s: %s",
+				l.Account.Namespace, l.Account.Name, l.Namespace, next.Remedy(l.Account, l.Namespace)))
+		}
+	}
+	return warnings
 }
 
 // guardSources keeps the ConfigMaps and Secrets of other authors away from the accounts that only admins may use. Package

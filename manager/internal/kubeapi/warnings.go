@@ -28,7 +28,7 @@ func (s *Server) warnings(ctx context.Context, st *state.State, review admit.Res
 	}
 	all = append(all, probe.Checks{Findings: s.Fit.Warnings}.Warnings(ctx, st, nil, declared...)...)
 	if review.Before != nil {
-		all = append(all, authz.NewConflicts(review.Before, st, r)...)
+		all = slices.Concat(all, trustWarnings(review.Before, st), authz.NewConflicts(review.Before, st, r))
 	}
 	if !r.GetUndo() {
 		return append(all, review.Warnings(admit.Kubernetes)...)

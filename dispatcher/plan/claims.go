@@ -24,7 +24,7 @@ type claim struct {
 
 // nextClaims returns the claims, indexed by service and by port, recomputed for the services that may
 // have changed. It returns the existing maps if no claim changed.
-func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPort sharded.Map[[]claim]) {
+func (m *mesh) nextClaims(v View, d dirtySet) (byService, byPort sharded.Map[[]claim]) {
 	updated := make(map[string][]claim)
 	ports := make(map[string][]claim)
 	at := func(c claim) string {
@@ -34,10 +34,13 @@ func (m *mesh) nextClaims(v View, changed map[string]struct{}) (byService, byPor
 		}
 		return k
 	}
-	for id := range changed {
+	for id := range d.services {
 		old := m.claims.Get(id)
 		// Unchanged ports keep their pointers, so that only real changes are sent.
-		now := keepPorts(old, append(claimsOf(v, id), balancerClaims(v, id)...))
+		now, spliced := splice{v, id, d.tasks[id]}.claims(old)
+		if !spliced {
+			now = keepPorts(old, append(claimsOf(v, id), balancerClaims(v, id)...))
+		}
 		if slices.Equal(old, now) {
 			continue
 		}

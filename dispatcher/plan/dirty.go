@@ -22,6 +22,8 @@ type dirtySet struct {
 	// addresses changed. The field "services" holds three kinds of ID: services whose ports or endpoints changed, nodes
 	// whose standalone containers changed, and balancers whose spec or endpoints may have changed.
 	nodes, peers, services map[string]struct{}
+	// tasks holds the IDs of the changed tasks of each service in "services" that has no other change.
+	tasks map[string]map[string]struct{}
 	// clients lists the services whose tasks may have changed their addresses or labels.
 	clients map[string]struct{}
 	// imageUsers lists the services and revision keys whose image references may have changed.
@@ -69,7 +71,7 @@ func allDirty(v View) dirtySet {
 func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 	before := p.view
 	d := dirtySet{nodes: map[string]struct{}{}, peers: map[string]struct{}{}, services: map[string]struct{}{}, clients: map[string]struct{}{}}
-	d.imageUsers = make(map[string]struct{})
+	d.imageUsers, d.tasks = make(map[string]struct{}), make(map[string]map[string]struct{})
 	wasInMesh, isInMesh := p.meshFilter(before), p.meshFilter(now)
 	inMesh := func(b, t *clusterpb.Task) bool { return wasInMesh(b) || isInMesh(t) }
 	for ref := range refs {
@@ -100,6 +102,7 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 		}
 	}
 	delete(d.nodes, "") // tasks that are not assigned yet
+	d.markOwners()
 	d.markSelecting(before, now)
 	d.markAuthentication(before, now)
 	d.markTrust(before, now)
@@ -107,8 +110,8 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 	return d
 }
 
-// task marks the parts of plan p that a task change affects. Recomputing a service or a peer visits all of its tasks,
-// so the service or peer is marked only if its mesh entry can contain the task.
+// task marks the parts of plan p that a task change affects. Recomputing a service or a peer may visit all of its
+// tasks, so it is marked only if its mesh entry can contain the task.
 func (d *dirtySet) task(ref state.Ref, p *Plan, now View, eitherInMesh func(b, t *clusterpb.Task) bool) {
 	d.nodes[ref.Node] = struct{}{}
 	b, _ := p.view.Task(ref.ID)
@@ -118,7 +121,10 @@ func (d *dirtySet) task(ref state.Ref, p *Plan, now View, eitherInMesh func(b, t
 	}
 	inMesh := eitherInMesh(b, t)
 	if inMesh {
-		d.services[ref.Owner] = struct{}{}
+		if d.tasks[ref.Owner] == nil {
+			d.tasks[ref.Owner] = make(map[string]struct{})
+		}
+		d.tasks[ref.Owner][ref.ID] = struct{}{}
 	}
 	either := cmp.Or(t, b)
 	if svc, _ := now.Service(ref.Owner); !hasCurrentImages(svc, either) && !usesSameImages(b, t) {
@@ -135,6 +141,16 @@ func (d *dirtySet) task(ref state.Ref, p *Plan, now View, eitherInMesh func(b, t
 	}
 	if peer := p.mesh.peers[either.GetNodeId()]; inMesh || !p.blocks.covers(peer, either) || isListed(peer, either) {
 		d.peers[either.GetNodeId()] = struct{}{}
+	}
+}
+
+// markOwners marks the services of the changed tasks. A service that is already marked needs a rebuild.
+func (d *dirtySet) markOwners() {
+	for id := range d.tasks {
+		if _, marked := d.services[id]; marked {
+			delete(d.tasks, id)
+		}
+		d.services[id] = struct{}{}
 	}
 }
 
@@ -220,7 +236,7 @@ func (d *dirtySet) node(id string, p *Plan, now View) {
 	if !slices.Equal(b.GetEndpoints(), n.GetEndpoints()) || len(n.GetEndpoints()) > 0 && lifecycle.Down(b) != lifecycle.Down(n) {
 		d.services[id] = struct{}{}
 	}
-	if (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) || kubepod.HostIP(b) != kubepod.HostIP(n) || locality.Zone(b) != locality.Zone(n) {
+	if changesEndpoints(b, n) {
 		for _, v := range []View{before, now} {
 			isInMesh := p.meshFilter(v)
 			for t := range v.TasksOn(id) {
@@ -230,6 +246,14 @@ func (d *dirtySet) node(id string, p *Plan, now View) {
 			}
 		}
 	}
+}
+
+// changesEndpoints reports whether a node's change from b to n affects its tasks' endpoints. A task's hostname may
+// include the node's hostname or address.
+func changesEndpoints(b, n *clusterpb.Node) bool {
+	was, is := b.GetDescription(), n.GetDescription()
+	return (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) || kubepod.HostIP(b) != kubepod.HostIP(n) ||
+		locality.Zone(b) != locality.Zone(n) || was.GetHostname() != is.GetHostname() || was.GetDataAddr() != is.GetDataAddr()
 }
 
 func sameImages(a, b []*clusterpb.NodeImage) bool {

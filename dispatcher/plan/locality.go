@@ -1,13 +1,18 @@
 package plan
 
 import (
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/internal/route/locality"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
 )
 
 // taskEndpoint is an endpoint of a port, a route or a VIP.
-type taskEndpoint interface{ GetTaskId() string }
+type taskEndpoint interface {
+	proto.Message
+	GetTaskId() string
+}
 
 // endpointZone returns the zone of a task's node, or "" if the traffic distribution does not need it.
 func endpointZone(v View, d clusterpb.TrafficDistribution, t *clusterpb.Task) string {

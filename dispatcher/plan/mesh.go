@@ -15,6 +15,8 @@ type mesh struct {
 	serial uint64
 	// digest identifies the content across terms.
 	digest meshDigest
+	// hashes holds the part of the digest for each key of ports and services, so that a large entry is hashed only once.
+	hashes sharded.Map[meshDigest]
 
 	peers map[string]*dispatchpb.Peer
 
@@ -48,12 +50,12 @@ func withLists[E any](m sharded.Map[[]E], lists map[string][]E) sharded.Map[[]E]
 	return m.With(lists, emptied...)
 }
 
-// next returns the mesh for state v, recomputed for the given nodes and services, which may have changed since m was
-// built. It returns m if nothing changed.
-func (m *mesh) next(v View, b blocks, nodes, services map[string]struct{}) *mesh {
-	peers, peersChanged := m.nextPeers(v, b, nodes)
-	claims, ports := m.nextClaims(v, services)
-	named := m.nextServices(v, services)
+// next returns the mesh for state v, recomputed for the parts that may have changed since m was built. It returns m if
+// nothing changed.
+func (m *mesh) next(v View, b blocks, d dirtySet) *mesh {
+	peers, peersChanged := m.nextPeers(v, b, d.peers)
+	claims, ports := m.nextClaims(v, d)
+	named := m.nextServices(v, d)
 	if !peersChanged && claims == m.claims && named == m.services {
 		return m
 	}

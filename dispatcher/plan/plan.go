@@ -79,8 +79,8 @@ func (p *Plan) Next(v View, index uint64, changed map[state.Ref]struct{}) Step {
 func (p *Plan) next(v View, index uint64, d dirtySet) Step {
 	q := &Plan{index: index, view: v, sources: p.sources, imagePlacement: p.imagePlacement, settings: p.settings}
 	q.blocks = new(p.blocks.next(v, d))
-	if q.mesh = p.mesh.next(withoutHistory(v), *q.blocks, d.peers, d.services).withHosts(v, d); q.mesh != p.mesh {
-		q.mesh.digest = q.mesh.digestAfter(p.mesh)
+	if q.mesh = p.mesh.next(withoutHistory(v), *q.blocks, d).withHosts(v, d); q.mesh != p.mesh {
+		q.mesh.updateDigest(p.mesh)
 	}
 	q.first = cmp.Or(p.first, q.mesh)
 	if d.images {

@@ -20,12 +20,15 @@ import (
 
 // nextServices returns the mesh's services, recomputed for the services that may have changed. It returns the existing
 // map if no service has changed.
-func (m *mesh) nextServices(v View, changed map[string]struct{}) sharded.Map[[]*dispatchpb.MeshService] {
+func (m *mesh) nextServices(v View, d dirtySet) sharded.Map[[]*dispatchpb.MeshService] {
 	updated := make(map[string][]*dispatchpb.MeshService)
-	for id := range m.withCallees(v, changed) {
+	for id := range m.withCallees(v, d.services) {
 		old := m.services.Get(id)
 		// Unchanged entries keep their pointers, so that only real changes are sent.
-		now := keepServices(old, slices.Concat(servicesOf(v, id), containersOn(v, id), balancerEntries(v, id)))
+		now, spliced := splice{v, id, d.tasks[id]}.services(old)
+		if !spliced {
+			now = keepServices(old, slices.Concat(servicesOf(v, id), containersOn(v, id), balancerEntries(v, id)))
+		}
 		if !slices.Equal(old, now) {
 			updated[id] = now
 		}

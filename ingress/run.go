@@ -267,6 +267,7 @@ func stepTo(ctx context.Context, p *Plane, k *kernel.Handle, w *Want, f plan.Fac
 			}
 		}
 	}
+	s.want.KeepSlots(s.have)
 	s.known, s.tables = s.want, netstate.DiffTables(s.have, s.want)
 	return s, nil
 }

@@ -44,6 +44,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 			return err
 		}
 		p.tasks.IgnoreConfined(have, w)
+		want.KeepSlots(have)
 		lines = netstate.Drift(have, want)
 		attached, _, err := tasknet.Inspect(k, w.Tasks)
 		for _, t := range w.Tasks {

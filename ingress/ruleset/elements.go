@@ -21,9 +21,7 @@ func (t *Table) PutPort(proto byte, published uint16, endpoints []netip.AddrPort
 		t.Chains[chain] = balancer(familyOf(t.Family), len(endpoints))
 	}
 	t.put(Ports, key, chain)
-	for slot, e := range endpoints {
-		t.put(Endpoints, key+string(native(uint32(slot))), endpointBytes(e))
-	}
+	putRotation(t, rotation{Endpoints, key, 0}, endpoints, endpointBytes)
 }
 
 func endpointBytes(e netip.AddrPort) string { return string(e.Addr().AsSlice()) + portBytes(e.Port()) }

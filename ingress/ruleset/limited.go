@@ -22,9 +22,7 @@ func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.A
 	}
 	key := portKey(proto, published)
 	t.put(Ports, key, chain)
-	for slot, e := range endpoints {
-		t.put(Endpoints, key+string(native(uint32(slot+limitedSlot))), endpointBytes(e))
-	}
+	putRotation(t, rotation{Endpoints, key, limitedSlot}, endpoints, endpointBytes)
 	putLimits(t, key, at, clients)
 }
 

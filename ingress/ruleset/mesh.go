@@ -107,6 +107,7 @@ const outsideTargets = "outside_targets"
 // New returns a mesh table with empty sets. No packet traverses it until [Table.Hook] is called.
 func New(fam nftables.TableFamily) *Table {
 	t := &Table{ID: ID{Family: fam, Name: Mesh}, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
+	t.rotations = make(map[rotation][]string)
 	t.addSets(familyOf(fam))
 	return t
 }

@@ -29,6 +29,9 @@ type Table struct {
 	Sets   map[string]*Set
 	// dormant is set if the kernel has the table switched off. A planned table is never dormant.
 	dormant bool
+	// rotations holds the endpoints of each round robin as they were added. In a partial table, they are not in Sets.
+	rotations map[rotation][]string
+	partial   bool
 }
 
 // Chain is a list of rules, hooked into the kernel's packet path if Hook is set.

@@ -28,6 +28,10 @@ func PutVirtualPort(t *Table, proto byte, virtual netip.AddrPort, endpoints []ne
 	}
 	key := string(addr) + portKey(proto, virtual.Port())
 	t.put(VirtualPorts, key, chain)
+	if !sticky {
+		putRotation(t, rotation{VirtualTargets, key, 0}, endpoints, endpointBytes)
+		return
+	}
 	for slot, e := range endpoints {
 		t.put(VirtualTargets, key+string(native(uint32(slot))), endpointBytes(e))
 	}

@@ -17,9 +17,7 @@ func (t *Table) PutVirtual(virtual netip.Addr, endpoints []netip.Addr) {
 	}
 	key := string(virtual.AsSlice())
 	t.put(Virtual, key, chain)
-	for slot, e := range endpoints {
-		t.put(VirtualEndpoints, key+string(native(uint32(slot))), string(e.AsSlice()))
-	}
+	putRotation(t, rotation{VirtualEndpoints, key, 0}, endpoints, func(e netip.Addr) string { return string(e.AsSlice()) })
 }
 
 // PutItself handles a local task that connects to its own service and is balanced back to itself. It makes that

@@ -22,9 +22,9 @@ func DefaultRoute(a netip.Addr) netip.Prefix {
 // OfFamily returns the valid addresses of one family, unmapped.
 func OfFamily(addrs []netip.Addr, v6 bool) []netip.Addr {
 	var list []netip.Addr
-	for _, a := range addrs {
+	for i, a := range addrs {
 		if a = a.Unmap(); a.IsValid() && a.Is6() == v6 {
-			list = append(list, a)
+			list = append(slices.Grow(list, len(addrs)-i), a)
 		}
 	}
 	return list

@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"iter"
 	"maps"
 	"net/netip"
 	"reflect"
@@ -45,27 +46,30 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
 	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
 	c.Old.Services, c.New.Services = differingServices(prev.Services, next.Services, local, moved)
-	c.Old.addReferences(moved)
-	c.New.addReferences(moved)
+	c.Old.addReferences(moved, local)
+	c.New.addReferences(moved, local)
 	c.Old.Tasks, c.New.Tasks = tasksAt(prev.Tasks, moved), tasksAt(next.Tasks, moved)
 	return c, true
 }
 
-// addReferences adds the addresses of all endpoints and remote tasks to addrs. The kernel state for such an address
-// depends on whether a local task also has the address.
-func (w *Want) addReferences(addrs set.Set[netip.Addr]) {
-	var all []netip.Addr
+// addReferences adds the local addresses that an endpoint or a remote task has to addrs. The kernel state for such an
+// address depends on the local task.
+func (w *Want) addReferences(addrs, local set.Set[netip.Addr]) {
+	add := func(list iter.Seq[netip.Addr]) {
+		for a := range list {
+			if local.Has(a.Unmap()) {
+				addrs.Add(a.Unmap())
+			}
+		}
+	}
 	for _, p := range w.Ports {
-		all = append(all, p.endpointAddrs()...)
+		add(p.endpointAddrs)
 	}
 	for _, s := range w.Services.All() {
-		all = slices.AppendSeq(all, s.endpointAddrs)
+		add(s.endpointAddrs)
 	}
 	for _, n := range w.Nodes {
-		all = append(all, NodeTaskAddrs(n)...)
-	}
-	for _, a := range all {
-		addrs.Add(a.Unmap())
+		add(slices.Values(NodeTaskAddrs(n)))
 	}
 }
 
@@ -97,6 +101,7 @@ func addrsOfTasks(lists ...[]Task) set.Set[netip.Addr] {
 	for _, t := range slices.Concat(lists...) {
 		for _, a := range TaskAddrs(t) {
 			addrs.Add(a)
+			addrs.Add(a.Unmap())
 		}
 	}
 	return addrs
@@ -135,11 +140,12 @@ func (p Port) equal(o Port) bool {
 		p.Sticky == o.Sticky && SameLimits(p, o) && slices.Equal(p.Endpoints, o.Endpoints) && slices.Equal(p.Distant, o.Distant)
 }
 
-func (p Port) endpointAddrs() (addrs []netip.Addr) {
+func (p Port) endpointAddrs(yield func(netip.Addr) bool) {
 	for _, e := range p.Endpoints {
-		addrs = append(addrs, e.Addr4.Addr(), e.Addr6.Addr())
+		if !yield(e.Addr4.Addr()) || !yield(e.Addr6.Addr()) {
+			return
+		}
 	}
-	return addrs
 }
 
 func (s Service) equal(o Service) bool {
@@ -211,7 +217,7 @@ func differingPorts(prev, next []Port, local, moved set.Set[netip.Addr]) (remove
 				continue
 			}
 			keys.Add(KeyOf(p))
-			for _, a := range p.endpointAddrs() {
+			for a := range p.endpointAddrs {
 				if local.Has(a) {
 					touched.Add(a)
 				}
@@ -223,7 +229,7 @@ func differingPorts(prev, next []Port, local, moved set.Set[netip.Addr]) (remove
 	}
 	affected := func(list []Port) (some []Port) {
 		for _, p := range list {
-			if keys.Has(KeyOf(p)) || len(touched) > 0 && slices.ContainsFunc(p.endpointAddrs(), touched.Has) {
+			if keys.Has(KeyOf(p)) || len(touched) > 0 && slices.ContainsFunc(slices.Collect(p.endpointAddrs), touched.Has) {
 				some = append(some, p)
 			}
 		}

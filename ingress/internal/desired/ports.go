@@ -58,12 +58,13 @@ func PortEndpoints(w *Want, v6 bool) map[PortKey][]netip.AddrPort {
 
 // appendEndpoints appends the endpoints of one family to a list, and returns it sorted and without duplicates.
 func appendEndpoints(list []netip.AddrPort, endpoints []Endpoint, v6 bool) []netip.AddrPort {
-	for _, e := range endpoints {
+	for i, e := range endpoints {
 		a := e.Addr4
 		if v6 {
 			a = e.Addr6
 		}
 		if a.IsValid() {
+			list = slices.Grow(list, len(endpoints)-i)
 			list = append(list, netip.AddrPortFrom(a.Addr().Unmap(), a.Port()))
 		}
 	}

@@ -104,11 +104,10 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 			s.tasks[a.Unmap()] = true
 		}
 	}
+	udp := *w
+	udp.Ports = slices.DeleteFunc(slices.Clone(w.Ports), func(p desired.Port) bool { return p.Protocol != unix.IPPROTO_UDP })
 	for _, v6 := range []bool{false, true} {
-		for key, list := range desired.PortEndpoints(w, v6) {
-			if key.Protocol != unix.IPPROTO_UDP {
-				continue
-			}
+		for key, list := range desired.PortEndpoints(&udp, v6) {
 			for _, e := range list {
 				if s.endpoints[key] == nil {
 					s.endpoints[key] = make(map[netip.AddrPort]bool)

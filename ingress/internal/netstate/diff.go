@@ -21,6 +21,13 @@ func DiffTables(have, want *State) TableChanges {
 	return c
 }
 
+// KeepSlots gives the endpoints of s the slots that they have in the current state (have); see [ruleset.KeepSlots].
+func (s *State) KeepSlots(have *State) {
+	for id, t := range s.Tables {
+		ruleset.KeepSlots(t, have.Tables[id])
+	}
+}
+
 // Drift compares the current state (have) with the desired state (want). It lists the missing and extra entries in
 // human-readable form.
 func Drift(have, want *State) []string { return Differences(have, want, DiffTables(have, want)) }
@@ -62,7 +69,8 @@ func describe[T comparable](kind string, have, want set.Set[T]) []string {
 // Patch updates s from the plan of one complete Want (desired state) to the plan of the next. A plan is the kernel
 // state that is computed from a Want. The arguments of Patch are the plans of the two partial Wants from
 // desired.ChangeOf. It returns the differences between the tables of those two partial plans. The result omits the
-// addition or deletion of a balancer chain if other ports or services also use that chain.
+// addition or deletion of a balancer chain if other ports or services also use that chain. Patch adds the changed
+// endpoint slots to both arguments.
 func (s *State) Patch(before, after *State) TableChanges {
 	s.Addrs.Patch(before.Addrs, after.Addrs)
 	s.Neighbors.Patch(before.Neighbors, after.Neighbors)
@@ -72,6 +80,7 @@ func (s *State) Patch(before, after *State) TableChanges {
 	s.Sysctls.Patch(before.Sysctls, after.Sysctls)
 	changes := make(TableChanges)
 	for id, t := range after.Tables {
+		ruleset.PutChangedSlots(before.Tables[id], t, s.Tables[id])
 		changes[id] = s.Tables[id].Patch(ruleset.Diff(before.Tables[id], t), t)
 	}
 	return changes

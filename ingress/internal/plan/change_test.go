@@ -34,6 +34,7 @@ func TestChange(t *testing.T) {
 		}
 		parts += len(c.Old.Ports) + c.Old.Services.Len()
 		full := Build(next, exampleFacts())
+		full.KeepSlots(known)
 		want := netstate.DiffTables(known, full)
 		maps.DeleteFunc(want, func(id ruleset.ID, c ruleset.Changes) bool { return id.Name == ruleset.Zones && c.Len() == 0 })
 		got := known.Patch(Elements(c.Old, exampleFacts()), Elements(c.New, exampleFacts()))

@@ -39,7 +39,7 @@ type Facts struct {
 
 // Build returns the desired kernel state. The Want must be valid.
 func Build(w *desired.Want, f Facts) *netstate.State {
-	s := Elements(w, f)
+	s := elements(w, f, ruleset.New)
 	for _, fam := range netstate.TableFamilies(f.IPv6) {
 		s.Tables[ruleset.ID{Family: fam, Name: ruleset.Mesh}].Hook(names(w, f))
 		if f.Zones {
@@ -50,8 +50,10 @@ func Build(w *desired.Want, f Facts) *netstate.State {
 }
 
 // Elements is like Build, but omits the rules that every packet traverses. They are expensive to
-// build, and an incremental change never affects them.
-func Elements(w *desired.Want, f Facts) *netstate.State {
+// build, and an incremental change never affects them. It also leaves the endpoints' slots to [netstate.State.Patch].
+func Elements(w *desired.Want, f Facts) *netstate.State { return elements(w, f, ruleset.NewPartial) }
+
+func elements(w *desired.Want, f Facts, newTable func(nftables.TableFamily) *ruleset.Table) *netstate.State {
 	s := netstate.New()
 	planForwarding(s, f)
 	for _, o := range overlays(w, f) {
@@ -59,7 +61,7 @@ func Elements(w *desired.Want, f Facts) *netstate.State {
 	}
 	planRouting(s, w, f)
 	for _, fam := range netstate.TableFamilies(f.IPv6) {
-		s.AddTable(planTable(ruleset.New(fam), w, f))
+		s.AddTable(planTable(newTable(fam), w, f))
 	}
 	planPodAccess(s, s.Tables[ruleset.ID{Family: nftables.TableFamilyIPv4, Name: ruleset.Mesh}], w)
 	return s

@@ -135,9 +135,9 @@ func TestPlanOfTwoNetworks(t *testing.T) {
 func TestPlanWithTwoVIPsIsDeterministic(t *testing.T) {
 	w := desiredtest.Example()
 	w.Services = desiredtest.Services(desired.Service{Virtual: []netip.Addr{addr("10.88.9.250"), addr("10.88.9.249")}, Endpoints: desired.TaskAddrs(w.Tasks[0])})
-	first := Elements(w, exampleFacts())
+	first := elements(w, exampleFacts(), ruleset.New)
 	for range 100 {
-		if lines := netstate.Drift(first, Elements(w, exampleFacts())); len(lines) > 0 {
+		if lines := netstate.Drift(first, elements(w, exampleFacts(), ruleset.New)); len(lines) > 0 {
 			t.Fatalf("two plans of the same desired state differ: %q", lines)
 		}
 	}

@@ -40,6 +40,7 @@ func newService(s *dispatchpb.MeshService, self locality.Node) *service {
 		k.OnDemand = s.GetServiceId()
 	}
 	nearest, _ := locality.Nearest(s.GetTrafficDistribution(), self, s.GetEndpoints())
+	k.Endpoints = slices.Grow(k.Endpoints, len(nearest))
 	for _, e := range nearest {
 		k.Endpoints = append(k.Endpoints, parseAddrs(e.GetAddresses())...)
 	}

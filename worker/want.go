@@ -143,6 +143,7 @@ func accepting(all []*dispatchpb.MeshEndpoint, nodeID string, tasks map[string]t
 }
 
 func portEndpoints(list []*dispatchpb.MeshEndpoint) (endpoints []ingress.Endpoint) {
+	endpoints = slices.Grow(endpoints, len(list))
 	for _, e := range list {
 		endpoints = append(endpoints, endpoint(e.GetAddresses(), e.GetTarget()))
 	}

@@ -81,6 +81,10 @@ func parseRequest(w http.ResponseWriter, raw *http.Request, version schema.Group
 	if len(parts) > 2 {
 		r.subresource = parts[2]
 	}
+	if r.subresource == "proxy" && (r.resource.Plural == kinds.Pods || r.resource.Plural == kinds.Services) { // a path may follow
+		return nil, newStatus(http.StatusNotFound, metav1.StatusReasonNotFound,
+			fmt.Sprintf(`muster does not serve the subresource "proxy" of %s: use "kubectl port-forward"`, r.resource.Plural))
+	}
 	misplaced := r.resource.Namespaced && r.namespace == "" && r.name != "" || !r.resource.Namespaced && r.namespace != ""
 	if misplaced || len(parts) > 3 || slices.Contains(parts, "") {
 		return nil, pathNotFound()

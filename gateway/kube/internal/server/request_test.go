@@ -24,6 +24,8 @@ func TestPathsAndMethods(t *testing.T) {
 		const noPath, noMethod = "could not find the requested resource", "does not allow this method"
 		c.expectAll(exchanges{
 			{"GET " + namespaces + "/default/status", "", 200, `"phase":"Active"`},
+			{"GET " + namespaces + "/default/services/http:web:80/proxy/a/b", "", 404, "kubectl port-forward"},
+			{"POST " + namespaces + "/default/pods/web/proxy/", "", 404, `subresource \"proxy\" of pods`},
 			{"GET " + namespaces + "/default/finalize", "", 404, "does not serve the subresource"},
 			{"GET " + namespaces + "/default/nodes", "", 404, noPath},
 			{"GET /api/v1/configmaps/a", "", 404, noPath},

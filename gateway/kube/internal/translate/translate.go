@@ -118,6 +118,9 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 		result.Object = p.put(w.Object)
 	}
 	if len(p.report.Errors) > 0 {
+		if policy, ok := w.Object.(*networkingv1.NetworkPolicy); ok && !w.Delete {
+			explainOpenPods(p, policy, Objects(s, namespace))
+		}
 		return Result{}, p.report.Errors
 	}
 	result.Request, result.Warnings = p.request, p.report.Warnings

@@ -14,15 +14,22 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/objects"
 	"github.com/muster/muster/gateway/kube/internal/translate/podspec"
 	"github.com/muster/muster/gateway/kube/internal/translate/verdict"
+	"github.com/muster/muster/internal/kube/kubeaccess"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 )
 
-// CheckPolicy rejects a NetworkPolicy that muster cannot enforce.
+// CheckPolicy rejects a NetworkPolicy that muster cannot enforce. With a waiver, its egress rules only cause a warning.
 func CheckPolicy(policy *networkingv1.NetworkPolicy, r *verdict.Report) {
 	path := field.NewPath("spec")
 	if slices.Contains(policy.Spec.PolicyTypes, networkingv1.PolicyTypeEgress) && !slices.ContainsFunc(policy.Spec.Egress, allowsAll) {
-		r.Reject(path.Child("policyTypes"), "outgoing connections cannot be restricted: remove Egress and the egress rules, and restrict the destinations with ingress rules")
+		types, egress := path.Child("policyTypes"), path.Child("egress").String()
+		if waived := splitList(policy.Annotations[kubeaccess.Waiver]); slices.Contains(waived, egress) || slices.Contains(waived, types.String()) {
+			r.Warn(types, "outgoing connections are not restricted: only the incoming rules apply")
+		} else {
+			r.Reject(types, "outgoing connections cannot be restricted: remove Egress and the egress rules, "+
+				"or list %q in the annotation %s to apply only the incoming rules", egress, kubeaccess.Waiver)
+		}
 	}
 	for _, requirement := range names.Selector(&policy.Spec.PodSelector, nil).GetRequirements() {
 		perPod := []string{appsv1.StatefulSetPodNameLabel, appsv1.PodIndexLabel, batchv1.JobCompletionIndexAnnotation}

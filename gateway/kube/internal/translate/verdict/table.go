@@ -173,7 +173,7 @@ func networking() []section {
 		of[networkingv1.NetworkPolicySpec](
 			support("ingress egress"),
 			limit("podSelector", "cannot use the labels that contain a pod's name or index"),
-			limit("policyTypes", "if Egress is listed, muster rejects the NetworkPolicy unless an egress rule allows all traffic"),
+			limit("policyTypes", "Egress needs an egress rule that allows all traffic, or a [waiver](#access-restrictions)"),
 		),
 		of[networkingv1.NetworkPolicyIngressRule](support("ports from")),
 		of[networkingv1.NetworkPolicyEgressRule](support("ports to")),

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	batchv1 "k8s.io/api/batch/v1"
-	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -41,11 +39,7 @@ func (s janitor) run(ctx context.Context) {
 		s.deleteTerminatingNamespaces(ctx)
 		s.expireEvents(ctx)
 		s.deleteEvicted(ctx)
-		for _, job := range s.expiredJobs() {
-			key := view.Key{Resource: kinds.Jobs, Namespace: job.Namespace, Name: job.Name}
-			options := &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &job.UID, ResourceVersion: &job.ResourceVersion}}
-			s.report(ctx, "delete an expired job", key, s.newDeletion(key, options, func(...string) {}).execute(ctx))
-		}
+		s.deleteOldJobs(ctx)
 		for _, key := range s.setsWithoutClaims() {
 			s.report(ctx, "create the claims of a StatefulSet", key, s.createClaims(ctx, key))
 		}
@@ -120,34 +114,4 @@ func (s janitor) createClaims(ctx context.Context, key view.Key) error {
 		_, err := t.commit(ctx, translate.Write{Object: t.document(t.live)})
 		return err
 	})
-}
-
-func (s janitor) expiredJobs() (expired []*batchv1.Job) {
-	resource, _ := kinds.ByPlural(kinds.Jobs)
-	query, _ := cache.NewQuery(resource, "", nil, nil) // only a selector can be invalid
-	entries, _, _ := s.cache.List(query, 0)            // the latest version is always available
-	for _, entry := range entries {
-		key := view.Key{Resource: kinds.Jobs}
-		key.Namespace, key.Name = entry.Name()
-		var stored kinds.Object
-		s.cache.Read(func(state cache.Snapshot) { stored, _ = state.Stored(key) })
-		// Skip the runs of a CronJob. They are not stored as Job objects, and the cluster expires them itself.
-		if job, ok := stored.(*batchv1.Job); !ok || job.Spec.TTLSecondsAfterFinished == nil || job.DeletionTimestamp != nil {
-			continue
-		}
-		obj, _ := entry.Decode(resource)
-		if job, ok := obj.(*batchv1.Job); ok && isExpired(job) {
-			expired = append(expired, job)
-		}
-	}
-	return expired
-}
-
-func isExpired(job *batchv1.Job) bool {
-	for _, c := range job.Status.Conditions {
-		if ttl := job.Spec.TTLSecondsAfterFinished; ttl != nil && c.Status == corev1.ConditionTrue && (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) {
-			return time.Since(c.LastTransitionTime.Time) >= time.Duration(*ttl)*time.Second
-		}
-	}
-	return false
 }

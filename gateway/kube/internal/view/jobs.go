@@ -203,8 +203,13 @@ func (w *workload) expired(number uint64) bool {
 	return state != clusterpb.JobRun_STATE_RUNNING
 }
 
+// Runs returns a Job for each retained run of a stored CronJob.
+func (s *State) Runs(c *batchv1.CronJob) []*batchv1.Job {
+	return jobRenderer{s.workloads.of(Key{kinds.CronJobs, c.Namespace, c.Name})}.renderRuns(c)
+}
+
 // renderRuns returns a Job for each retained run of a CronJob.
-func (w jobRenderer) renderRuns(c *batchv1.CronJob) (list []kinds.Object) {
+func (w jobRenderer) renderRuns(c *batchv1.CronJob) (list []*batchv1.Job) {
 	if w.workload == nil {
 		return nil
 	}

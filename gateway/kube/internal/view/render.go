@@ -118,7 +118,9 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 	}
 	switch obj := stored.(type) {
 	case *batchv1.CronJob:
-		list = append(list, jobRenderer{w}.renderRuns(obj)...)
+		for _, run := range s.Runs(obj) {
+			list = append(list, run)
+		}
 	case *corev1.Namespace:
 		list = append(list, s.namespaceObjects(obj)...)
 	}

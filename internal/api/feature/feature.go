@@ -87,6 +87,8 @@ const (
 
 	CopyChoices = Gate(format.Sixth) // nodes store which copies of a volume are superseded
 
+	LateBinding = Gate(format.Sixth) // the scheduler holds the pods of unprovisioned claims
+
 	Silences    = Gate(format.Sixth)
 	OneOffTasks = Gate(format.Sixth)
 

@@ -3,6 +3,8 @@ package stack
 import (
 	"testing"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/manager/api/apitest"
 	"github.com/muster/muster/manager/api/stack/plan"
@@ -53,4 +55,40 @@ func reapplyClaim(t *testing.T, policy *clusterpb.VolumePolicy) {
 	equal(t, "after the recovery", volume.Availability(stored()), volume.Pause)
 	apply()
 	equal(t, "with a new claim", volume.Availability(stored()), volume.Active)
+}
+
+func TestPlaceholderReplacesOnlyAnUnusedVolume(t *testing.T) {
+	const unprovisioned = `{"status":{"conditions":[{"type":"muster.kube.unprovisioned"}]}}`
+	labels := map[string]string{stack.Label: "shop", kubename.OwnerLabel: "persistentvolumeclaims/data", kubename.ReclaimLabel: kubename.Retain}
+	own := &clusterpb.VolumeSpec{Name: "shop_data", Labels: labels}
+	placeholder := &clusterpb.VolumeSpec{Name: "shop_data", Labels: labels, Options: map[string]string{"type": "unbound", "device": "unbound"}}
+	for name, tt := range map[string]struct {
+		content  string
+		onNode   []*clusterpb.NodeVolume
+		replaced bool
+	}{
+		"unprovisioned":  {unprovisioned, nil, true},
+		"provisioned":    {"{}", nil, false},
+		"data on a node": {unprovisioned, []*clusterpb.NodeVolume{{Spec: own}}, false},
+	} {
+		store := apitest.New(t, state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Newest}), state.PutNode(&raftpb.PutNode{Id: "n", Spec: &clusterpb.NodeSpec{}}))
+		write := func(content string, v *clusterpb.VolumeSpec) error {
+			change, _, err := plan.Documents(store.State(), nil, &kubepb.WriteDocumentsRequest{
+				Stack: "shop", Index: store.State().Index, Objects: &clusterpb.ObjectSet{Volumes: []*clusterpb.DeclaredVolume{{Spec: v}}},
+				Put: []*clusterpb.Document{{Resource: "persistentvolumeclaims", Name: "data", Content: []byte(content)}},
+			})
+			if err == nil {
+				store.Commit(change)
+			}
+			return err
+		}
+		if err := write(tt.content, own); err != nil {
+			t.Fatal(err)
+		}
+		store.Commit(state.ObserveNode(&raftpb.ObserveNode{Id: "n", Volumes: &raftpb.NodeVolumes{Volumes: tt.onNode}}))
+		equal(t, name+" is rejected", errdefs.IsFailedPrecondition(write("{}", placeholder)), !tt.replaced)
+		v, _ := store.State().Volume("shop_data")
+		equal(t, name+" is replaced", kubename.IsUnbound(v.GetSpec().GetOptions()), tt.replaced)
+		equal(t, name+" is removed", v.GetRemoved(), false)
+	}
 }

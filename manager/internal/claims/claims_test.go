@@ -96,6 +96,7 @@ func TestGate(t *testing.T) {
 	)
 	web := mounting("web", "RED", `name:"data" RED`)
 	pod := mounting("web", "", "CLAIM")
+	unprovisioned := fmt.Sprintf(document, `{"status":{"conditions":[{"type":"muster.kube.unprovisioned"}]}}`)
 	for _, tc := range []struct {
 		name    string
 		changes []string
@@ -112,6 +113,8 @@ func TestGate(t *testing.T) {
 		{"a claim", []string{pod, fmt.Sprintf(document, `{"metadata":{}}`)}, ""},
 		{"an unbound claim", []string{pod, `create_volume{spec{CLAIM UNBOUND}}`}, unbound},
 		{"a missing static claim", []string{mounting("web", "", "CLAIM STATIC")}, unbound},
+		{"an unprovisioned claim", []string{mounting("web", `labels{key:"muster.kube.owner" value:"pods/web"}`, "CLAIM"), unprovisioned}, "waiting for its volume"},
+		{"a one-off task with that claim", []string{pod, unprovisioned}, ""},
 		{"a deleted claim", []string{pod, fmt.Sprintf(document, `{"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"}}`)}, "is being deleted"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -23,7 +23,7 @@ func NewGate(st *state.State) Gate { return Gate{newLookup(st)} }
 // Blocked returns the reason why a task must not start, or "". A task is blocked if the labels of a mount put its
 // volume into the scope of one of the service's deployers, but the actual volume is outside that scope. A mount
 // without such labels is allowed, because it reflects an admin's decision to share the volume. A pod also
-// waits for a PersistentVolumeClaim that is unbound or being deleted.
+// waits for a PersistentVolumeClaim that is unbound, unprovisioned or being deleted.
 func (g Gate) Blocked(t *clusterpb.Task) string {
 	svc, _ := g.st.Service(t.GetServiceId())
 	for _, declared := range Volumes(t.GetServiceName(), t.GetSpec()) {

@@ -1,13 +1,13 @@
 package claims
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/kube/kubeclaim"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/internal/accounts"
@@ -24,30 +24,32 @@ import (
 // awaitedClaim returns the reason why a pod cannot use one of its PersistentVolumeClaims, or "".
 func (g Gate) awaitedClaim(t *clusterpb.Task) string {
 	predecessor, _ := g.st.Task(t.GetPredecessor())
+	svc, _ := g.st.Service(t.GetServiceId())
+	isPod := kubename.Owner(svc.GetSpec().GetLabels()) != "" // the Kubernetes API provisions no claim for a one-off task
 	for _, declared := range Volumes(t.GetServiceName(), t.GetSpec()) {
 		if kubename.Claim(declared.GetLabels()) == "" {
 			continue
 		}
 		for _, name := range spec.VolumesOf(t, nil) {
 			v, recorded := g.st.Volume(name)
-			switch namespace, claim, _ := strings.Cut(name, "_"); {
+			namespace, claim, _ := strings.Cut(name, "_")
+			switch stored := claimState(g.st, namespace, claim); {
 			case !Overlap(declared.GetName(), name):
 			case kubename.IsUnbound(v.GetSpec().GetOptions()), !recorded && kubename.IsStatic(declared.GetLabels()) && g.volume(name) == nil:
 				return fmt.Sprintf("persistentvolumeclaim %q is not bound to a PersistentVolume", claim)
-			case !kubepod.Continues(t, predecessor) && isTerminating(g.st, namespace, claim):
+			case !kubepod.Continues(t, predecessor) && stored.Terminating:
 				return fmt.Sprintf("persistentvolumeclaim %q is being deleted", claim)
+			case isPod && stored.Unprovisioned:
+				return fmt.Sprintf("persistentvolumeclaim %q is waiting for its volume", claim)
 			}
 		}
 	}
 	return ""
 }
 
-func isTerminating(st *state.State, namespace, claim string) bool {
-	var object struct {
-		Metadata struct{ DeletionTimestamp string }
-	}
+func claimState(st *state.State, namespace, claim string) kubeclaim.State {
 	d, _ := state.Document(st, state.DocumentID(namespace, &clusterpb.Document{Resource: "persistentvolumeclaims", Name: claim}))
-	return json.Unmarshal(d.GetContent(), &object) == nil && object.Metadata.DeletionTimestamp != ""
+	return kubeclaim.StateOf(d)
 }
 
 // checkStaticClaims rejects a new claim for a PersistentVolume if a workload that a deployer may have written already

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/kube/kubeclaim"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
@@ -277,6 +278,10 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 			p.warn("%s belongs to a deleted claim: its data is deleted when its pods stop, and the new claim starts empty", k)
 		}
 		return nil
+	case kubename.IsUnbound(want.GetSpec().GetOptions()) && p.isReplaceable(live):
+		p.change.Retired = append(p.change.Retired, k.ref(live))
+		p.change.Successors[k.name] = &raftpb.CreateVolume{Spec: want.GetSpec(), Policy: want.GetPolicy()}
+		return nil
 	case live != nil && (volume.IsExternal(want.GetSpec()) || stack.Of(live.GetSpec()) != "" && volume.IsExternal(live.GetSpec())):
 		return fmt.Errorf(`%s already exists and is not the storage that the claim requests: rename the claim, or run "muster volume rm %s": %w`,
 			k, k.name, errdefs.ErrFailedPrecondition)
@@ -303,6 +308,13 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 	// An earlier volume of this name may be gone but still listed for removal. Cancel that removal.
 	p.cancelRemoval(k)
 	return p.planVolume(want)
+}
+
+// isReplaceable reports whether v is the own volume of an unprovisioned claim, and nothing else has used it either.
+func (p partial) isReplaceable(v *clusterpb.Volume) bool {
+	d, _ := state.Document(p.before, p.write.GetStack()+"/"+kubename.Owner(v.GetSpec().GetLabels()))
+	return kubeclaim.StateOf(d).Unprovisioned && kubeclaim.IsBlank(v) &&
+		len(state.VolumeHolders(p.before, v.GetId())) == 0 && len(state.VolumeTasks(p.before)[v.GetId()]) == 0
 }
 
 // reuseRetained returns the declaration of a claim whose volume is retained. The volume keeps that policy unless the claim

@@ -11,10 +11,12 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate"
+	"github.com/muster/muster/gateway/kube/internal/translate/binding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
@@ -68,6 +70,9 @@ func (*Cluster) Tasks(string) []*clusterpb.Task { return nil }
 
 // NodeWith returns "", because the cluster has no nodes.
 func (*Cluster) NodeWith(_, _ string) string { return "" }
+
+// IsUsed returns false, because the cluster runs nothing.
+func (*Cluster) IsUsed(*corev1.PersistentVolumeClaim) bool { return false }
 
 // RootCA returns "", because the cluster has no certificates.
 func (*Cluster) RootCA() string { return "" }
@@ -128,7 +133,7 @@ func (c *Cluster) apply(content []byte, namespace string) (errors, warnings []st
 	invalid := kinds.Validate(obj, nil)
 	var result translate.Result
 	if len(invalid) == 0 {
-		result, invalid = translate.Plan(c, translate.Write{Object: obj, Now: time.Now(), Submitted: content})
+		result, invalid = translate.Plan(c, translate.Write{Object: obj, Now: time.Now(), Submitted: content, Late: binding.Matching})
 	}
 	errors = unknown // unknown fields count as errors, because kubectl requests strict validation
 	for _, err := range invalid {

@@ -12,6 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	metavalidation "k8s.io/apimachinery/pkg/apis/meta/v1/validation"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/uuid"
 	"k8s.io/apimachinery/pkg/util/validation/field"
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
@@ -66,6 +67,9 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 	// kube-apiserver returns the objects of these resources, and a Status for the others.
 	if d.finalizing || slices.Contains([]string{kinds.Pods, kinds.Services, kinds.Namespaces, kinds.PersistentVolumeClaims, kinds.PersistentVolumes, kinds.ServiceAccounts}, r.resource.Plural) {
 		return r.respond(http.StatusOK, d.entry)
+	}
+	if view.IsProvided(d.key) { // the object returns, maybe with the same UID, and kubectl waits until the deleted UID is gone
+		d.live.SetUID(uuid.NewUUID())
 	}
 	return writeJSON(r.w, http.StatusOK, &metav1.Status{
 		TypeMeta: v1Type("Status"), Status: metav1.StatusSuccess,

@@ -57,22 +57,28 @@ func keyOf(obj kinds.Object) view.Key {
 	return view.Key{Resource: kinds.Of(obj).Plural, Namespace: obj.GetNamespace(), Name: obj.GetName()}
 }
 
-// commitDue commits the writes of [translate.Due], [translate.Outdated] and [translate.OutdatedServices]. It tries each
-// object once, so that a failure delays no other object.
+// commitDue commits the writes of [translate.Due], [translate.Outdated] and [translate.OutdatedServices].
 func (s janitor) commitDue(ctx context.Context) {
+	s.commitEach(ctx, func(state cache.Snapshot) []translate.Write {
+		due := translate.Due(state.State)
+		if feature.KubernetesWrites.At(state.Format) {
+			due = append(due, translate.Outdated(state.State)...)
+		}
+		if feature.TrafficDistribution.At(state.Format) {
+			due = append(due, translate.OutdatedServices(state.State, state.Balancer)...)
+		}
+		return due
+	}, func(key view.Key, err error) { s.report(ctx, "update "+key.Resource, key, err) })
+}
+
+// commitEach commits the writes that list returns, and calls list again after each. It tries each object once, so that a
+// failure delays no other object.
+func (s *Server) commitEach(ctx context.Context, list func(cache.Snapshot) []translate.Write, report func(view.Key, error)) {
 	tried := make(map[view.Key]bool)
 	for {
-		t := &transaction{server: s.Server, warn: func(...string) {}}
+		t := &transaction{server: s, warn: func(...string) {}}
 		var due []translate.Write
-		s.cache.Read(func(state cache.Snapshot) {
-			t.index, due = state.Index, translate.Due(state.State)
-			if feature.KubernetesWrites.At(state.Format) {
-				due = append(due, translate.Outdated(state.State)...)
-			}
-			if feature.TrafficDistribution.At(state.Format) {
-				due = append(due, translate.OutdatedServices(state.State, state.Balancer)...)
-			}
-		})
+		s.cache.Read(func(state cache.Snapshot) { t.index, due = state.Index, list(state) })
 		i := slices.IndexFunc(due, func(w translate.Write) bool { return !tried[keyOf(w.Object)] })
 		if i < 0 {
 			return
@@ -80,7 +86,7 @@ func (s janitor) commitDue(ctx context.Context) {
 		t.key = keyOf(due[i].Object)
 		tried[t.key] = true
 		_, err := t.commit(ctx, due[i])
-		s.report(ctx, "update "+t.key.Resource, t.key, err)
+		report(t.key, err)
 	}
 }
 

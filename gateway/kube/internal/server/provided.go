@@ -7,11 +7,17 @@ import (
 	"k8s.io/apimachinery/pkg/util/uuid"
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
+	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/view"
 )
 
 // isProvided reports whether the object exists in its namespace without a document.
 func (t *transaction) isProvided() bool { return t.stored == nil && view.IsProvided(t.key) }
+
+// isProvidedClass reports whether the object is the built-in class local-path, which a write replaces.
+func (t *transaction) isProvidedClass() bool {
+	return t.isProvided() && t.key.Resource == kinds.StorageClasses
+}
 
 // skipProvided accepts a write of a provided object, and changes nothing. Kubernetes accepts such a write and then
 // restores the object, so "kubectl delete --all" and the import of an exported namespace must succeed.

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds/ownership"
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/gateway/kube/internal/view"
+	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -94,6 +95,9 @@ func (s *Server) put(ctx context.Context, r *request) error {
 	if r.verb != verbUpdate { // the body of an update usually contains the server's defaults
 		t.submitted = e.data
 	}
+	if err := t.identifyAuthor(ctx); err != nil {
+		return err
+	}
 	if r.isCreation() {
 		if err := e.write(ctx, t); t.sent {
 			return err
@@ -114,6 +118,9 @@ func (e *edit) write(ctx context.Context, t *transaction) error {
 		if r.verb == verbCreate && r.name == "" {
 			// Each attempt generates a new name, so discard any object that was found under an earlier attempt's name.
 			t.entry, t.live, t.stored = nil, nil, nil
+		}
+		if t.isProvidedClass() && e.patchType == types.ApplyYAMLPatchType {
+			t.live = nil // the manifest replaces the class instead of conflicting with it
 		}
 		obj, err := e.apply(t)
 		if err != nil {
@@ -139,6 +146,9 @@ func (e *edit) write(ctx context.Context, t *transaction) error {
 	}
 	if err != nil {
 		return err
+	}
+	if kubename.DefinesStorage(t.key.Resource) && !t.dryRun {
+		t.server.bindLate(ctx, r.warn)
 	}
 	return r.respond(code, result)
 }
@@ -200,7 +210,7 @@ func (t *transaction) create(ctx context.Context, obj kinds.Object) (*cache.Entr
 		return nil, invalid(obj, errs)
 	}
 	t.key.Name, t.written = obj.GetName(), 0
-	switch exists := t.server.cache.Get(t.key) != nil; {
+	switch exists := t.server.cache.Get(t.key) != nil && !t.isProvidedClass(); {
 	case obj.GetResourceVersion() != "" && obj.GetResourceVersion() != "0":
 		return nil, apierrors.NewBadRequest("resourceVersion should not be set on objects to be created")
 	case exists && generated:
@@ -248,7 +258,7 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	case t.statusOnly:
 		return t.updateStatus(ctx, obj)
 	}
-	if t.isProvided() && t.key.Resource != kinds.ServiceAccounts {
+	if t.isProvided() && t.key.Resource != kinds.ServiceAccounts && !t.isProvidedClass() {
 		return t.entry, t.skipProvided(ctx)
 	}
 	if node, ok := obj.(*corev1.Node); ok {

@@ -84,6 +84,7 @@ func (s *Server) Run(ctx context.Context) {
 	wg.Go(func() { s.cache.Follow(ctx, s.store) })
 	wg.Go(func() { janitor{s}.run(ctx) })
 	wg.Go(func() { janitor{s}.restoreRestrictions(ctx) })
+	wg.Go(func() { janitor{s}.provisionClaims(ctx) })
 	wg.Go(func() { janitor{s}.handOverPorts(ctx) })
 	wg.Wait()
 }

@@ -327,6 +327,7 @@ func TestDeletedClaimReturnsWithItsPod(t *testing.T) {
 		c.commit(&kubepb.FollowDocumentsResponse{GoneVolumes: []string{paused.GetId()}})
 		time.Sleep(janitorInterval)
 		c.expect("GET "+claim, "", 200, "!"+string(old.UID))
+		awaitJanitor() // provisions the new claim
 		index := c.index()
 		if time.Sleep(time.Minute); c.index() != index {
 			t.Error("the StatefulSet was written again")

@@ -15,7 +15,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-// checkStorage rejects a write of the built-in StorageClass. It also rejects PersistentVolumes and StorageClasses during
+// checkStorage rejects a write of the StorageClass muster. It also rejects PersistentVolumes and StorageClasses during
 // an upgrade, because an older leader does not reserve them for admins.
 func (t *transaction) checkStorage(obj kinds.Object) error {
 	if translate.RetainsVolumes(obj) { // an older leader would delete the volume
@@ -26,7 +26,7 @@ func (t *transaction) checkStorage(obj kinds.Object) error {
 	if !kubename.DefinesStorage(t.key.Resource) {
 		return nil
 	}
-	if t.live != nil && t.stored == nil {
+	if t.live != nil && t.stored == nil && !t.isProvidedClass() {
 		return apierrors.NewForbidden(t.resource.GroupResource(), t.key.Name, errors.New("the built-in class is read-only"))
 	}
 	return t.require(obj, feature.KubernetesWrites, "a "+kinds.Of(obj).Kind)

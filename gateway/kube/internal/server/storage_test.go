@@ -118,15 +118,17 @@ func TestTemplatesBindTheSmallestVolumeFirst(t *testing.T) {
 func TestExistingClaimsKeepTheirVolumes(t *testing.T) {
 	run(t, func(c apiClient) {
 		c.create(statefulSets, statefulSet("storageClassName: fast"))
-		task := c.daemon.services["default_db_sts"].GetSpec().GetTask()
+		task := c.daemon.start("default_db_sts", 1).GetSpec()
+		awaitJanitor()
 		if got := c.create(volumes, volumeManifest("a", "2Gi", hostPath+"storageClassName: fast")); !strings.Contains(got, "default/data-db-0 keeps") {
 			c.t.Errorf("the warnings are %q", got)
 		}
 		c.expect("PATCH "+claims+"/data-db-0", `{"metadata":{"labels":{"a":"b"}},"status":{"phase":"Pending"}}`, 200)
 		c.expect("PATCH "+claims+"/data-db-0", `{"spec":{"volumeName":"a"}}`, 422, "create a new claim")
-		c.expect("PATCH "+statefulSets+"/db/scale", `{"spec":{"replicas":3}}`, 200)
+		c.expect("PATCH "+statefulSets+"/db/scale", `{"spec":{"replicas":4}}`, 200)
 		c.expectClaim("data-db-0", "Bound")
-		c.expectClaim("data-db-2", "Bound")
+		c.expectClaim("data-db-2", "Bound a")
+		c.expectClaim("data-db-3", "Bound")
 		if !proto.Equal(task, c.daemon.services["default_db_sts"].GetSpec().GetTask()) {
 			c.t.Error("the pods changed")
 		}

@@ -42,6 +42,8 @@ type transaction struct {
 	replacesTemplate bool
 	// statusOnly is set for a write of the status subresource.
 	statusOnly bool
+	// byAdmin is set if an admin writes a claim or a StatefulSet.
+	byAdmin bool
 	// grace is the grace period that the deletion of a pod requests, or nil.
 	grace *durationpb.Duration
 
@@ -138,6 +140,7 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 	write.Now, write.Submitted, write.ReplacesTemplate = time.Now(), t.submitted, t.replacesTemplate
 	// The state may be newer than t.index. If the namespace has changed in between, the leader reports a conflict.
 	t.server.cache.Read(func(state cache.Snapshot) {
+		write.Late = t.late(state.Format)
 		plan, errs = translate.Plan(state.State, write)
 		// The janitor adds the newer fields once the cluster's upgrade is finalized.
 		plan.Request = format.Strip(&clusterpb.Cluster{Format: max(state.Format, format.Third)}, plan.Request)

@@ -34,14 +34,15 @@ const (
 	maxStatefulSetName = 52
 )
 
-// putClaim declares the volume of a written claim, and returns the claim to store. A claim keeps the kind of volume that
-// it got when it was created.
+// putClaim declares the volume of a written claim, and returns the claim to store. Only [LateBindings] changes the kind
+// of an existing claim's volume.
 func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
 	claim, path := claim.DeepCopy(), field.NewPath("spec")
 	old := objects.Get[*corev1.PersistentVolumeClaim](p.objects, claim.Name)
 	switch {
 	case old == nil || old.UID != claim.UID:
-		declareClaim(p, claim, p.storage().Requests(claim))
+		p.storage().SetDefaultClass(claim)
+		declareClaim(p, claim, p.storage().Requests(claim), path, &p.report)
 	case claim.Spec.VolumeName != old.Spec.VolumeName, binding.IsStatic(old) && old.Spec.StorageClassName == nil && claim.Spec.StorageClassName != nil:
 		p.report.Reject(path, "volumeName and storageClassName cannot be added to a claim: create a new claim")
 	case binding.IsStatic(old):
@@ -49,7 +50,12 @@ func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.Persisten
 		changed := policy.Changed(policy.Settings(old.Labels, old.Annotations), policy.Settings(claim.Labels, claim.Annotations))
 		p.report.Check(field.NewPath("metadata"), policy.Validate(binding.Placeholder(claim).GetSpec(), changed))
 	default:
-		declareClaim(p, claim, false)
+		claim.Spec.StorageClassName = cmp.Or(claim.Spec.StorageClassName, old.Spec.StorageClassName)
+		late := binding.LateOf(old)
+		if late == binding.Matching && binding.Class(claim) != binding.Class(old) {
+			late = p.late // the class selects other volumes, which this write's author may not use
+		}
+		declareOwnVolume(p, claim, late)
 	}
 	if claim.DeletionTimestamp == nil {
 		checkClaim(p.storage(), claim, path, &p.report)
@@ -57,16 +63,33 @@ func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.Persisten
 	return claim
 }
 
-// declareClaim sets the status that a claim is stored with, and declares its volume.
-func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool) {
-	claim.Status = corev1.PersistentVolumeClaimStatus{}
-	v := binding.OwnVolume(claim)
+// declareClaim sets the status that a new claim is stored with, and declares its volume.
+func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool, path *field.Path, r *verdict.Report) {
 	if static {
-		claim.Status.Phase = corev1.ClaimPending
-		v = binding.Placeholder(claim)
-	} else {
-		recordReclaimPolicy(p, claim, v.GetSpec())
+		p.storage().Promise(claim)
+		declarePlaceholder(p, claim)
+		return
 	}
+	declareOwnVolume(p, claim, p.late)
+	if v := p.storage().Namesake(claim); v != nil {
+		r.Warn(path.Child("storageClassName"), "the claim has a volume of its own: to use the PersistentVolume %s, create the claim with the class %q",
+			v.Name, v.Spec.StorageClassName)
+	}
+}
+
+func declarePlaceholder(p *planner, claim *corev1.PersistentVolumeClaim) {
+	claim.Status = corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimPending}
+	declareVolume(p, claim, binding.Placeholder(claim))
+}
+
+func declareOwnVolume(p *planner, claim *corev1.PersistentVolumeClaim, late binding.Late) {
+	claim.Status = late.Status()
+	v := binding.OwnVolume(claim)
+	recordReclaimPolicy(p, claim, v.GetSpec())
+	declareVolume(p, claim, v)
+}
+
+func declareVolume(p *planner, claim *corev1.PersistentVolumeClaim, v *clusterpb.DeclaredVolume) {
 	maps.Copy(v.GetSpec().GetLabels(), policy.Settings(claim.Labels, claim.Annotations))
 	p.declared().Volumes = append(p.declared().Volumes, v)
 }
@@ -85,21 +108,10 @@ func checkClaim(inv *binding.Inventory, claim *corev1.PersistentVolumeClaim, pat
 	case !inv.HasProvisioner(claim):
 		r.Warn(path.Child("storageClassName"), "ignored: the volume is a directory on a node's disk, and its data is deleted with the claim; "+
 			"to keep it, create the StorageClass with provisioner rancher.io/local-path and reclaimPolicy Retain")
-	case claim.Spec.StorageClassName == nil:
-		if other := inv.Match(withoutClass(claim)); other != nil {
-			r.Warn(path.Child("storageClassName"), `the claim has a volume of its own: to use the PersistentVolume %s, create the claim with the class ""`, other.Name)
-		}
 	}
 	if binding.IsShared(claim) {
 		r.Warn(path.Child("accessModes"), "all pods that mount the claim run on one node; to share files between nodes, use an nfs volume")
 	}
-}
-
-// withoutClass returns a claim as it would be in a cluster without a default storage class.
-func withoutClass(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
-	claim = claim.DeepCopy()
-	claim.Spec.StorageClassName = cmp.Or(claim.Spec.StorageClassName, new(""))
-	return claim
 }
 
 func checkStatefulSet(set *appsv1.StatefulSet, r *verdict.Report) {
@@ -116,6 +128,7 @@ func generateClaim(p *planner, set *appsv1.StatefulSet, template *corev1.Persist
 	claim := generate(p, &corev1.PersistentVolumeClaim{Spec: *template.Spec.DeepCopy()}, set, names.Claim(template.Name, set.Name, strconv.Itoa(ordinal)))
 	claim.Labels, claim.Annotations = merge(template.Labels, set.Spec.Selector.MatchLabels), template.Annotations
 	kinds.Default(claim)
+	p.storage().SetDefaultClass(claim)
 	return claim
 }
 
@@ -153,14 +166,15 @@ func (p *planner) updateClaims(set *appsv1.StatefulSet, task *clusterpb.TaskSpec
 	for i := range set.Spec.VolumeClaimTemplates {
 		template := &set.Spec.VolumeClaimTemplates[i]
 		static := kubename.IsStatic(mountLabels(task, set, template))
+		path := field.NewPath("spec", "volumeClaimTemplates").Index(i).Child("spec")
 		for ordinal := range int(pods) {
 			claim := objects.Get[*corev1.PersistentVolumeClaim](p.objects, names.Claim(template.Name, set.Name, strconv.Itoa(ordinal)))
 			if claim == nil {
 				claim = generateClaim(p, set, template, ordinal)
-				declareClaim(p, claim, static && p.storage().Requests(claim))
+				declareClaim(p, claim, static && p.storage().Requests(claim), path, r)
 				p.store(claim)
 			}
-			checkClaim(p.storage(), claim, field.NewPath("spec", "volumeClaimTemplates").Index(i).Child("spec"), r)
+			checkClaim(p.storage(), claim, path, r)
 		}
 	}
 	if retention(set).WhenScaled == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {

@@ -39,6 +39,8 @@ type State interface {
 	Tasks(service string) []*clusterpb.Task
 	// NodeWith returns the hostname of the node that last used a host directory as the named volume, or "".
 	NodeWith(volume, directory string) string
+	// IsUsed reports whether the own volume of a claim may have data, or a placed pod mounts it.
+	IsUsed(claim *corev1.PersistentVolumeClaim) bool
 	// RootCA returns the cluster's root certificates as PEM.
 	RootCA() string
 	// HasRouteOptions reports whether the cluster's state format can store the options of routes.
@@ -65,6 +67,8 @@ type Write struct {
 	Now time.Time
 	// Submitted is the manifest or the patch as its author wrote it, if known. It affects only warnings.
 	Submitted []byte
+	// Late selects the PersistentVolumes that may later take the claims that the write creates.
+	Late binding.Late
 
 	// apply plans a write that [Due] returned.
 	apply func(*planner, kinds.Object)
@@ -73,7 +77,7 @@ type Write struct {
 // Due returns the writes that the state requires although no user requests them. Each is planned from s, so call Due
 // again after one of them has been committed.
 func Due(s State) []Write {
-	return slices.Concat(unsafeRollouts(s), bindings(s), unrecordedPolicies(s), emptyOrphans(s), longHistories(s), claimedIngresses(s))
+	return slices.Concat(unsafeRollouts(s), LateBindings(s), bindings(s), unrecordedPolicies(s), emptyOrphans(s), longHistories(s), claimedIngresses(s))
 }
 
 // Result is a planned write.
@@ -97,7 +101,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	p := &planner{
 		now: w.Now, submitted: w.Submitted, replacesTemplate: w.ReplacesTemplate, request: &kubepb.WriteDocumentsRequest{Stack: namespace},
 		objects: Objects(s, namespace), services: make(map[string]*clusterpb.Service),
-		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }), tasks: s.Tasks,
+		storage: sync.OnceValue(func() *binding.Inventory { return binding.New(s.List) }), tasks: s.Tasks, isUsed: s.IsUsed, late: w.Late,
 	}
 	for _, svc := range s.Services(namespace) {
 		p.services[svc.GetSpec().GetName()] = svc
@@ -140,12 +144,14 @@ type planner struct {
 	now              time.Time
 	submitted        []byte
 	replacesTemplate bool
+	late             binding.Late
 	// objects includes the changes that request already contains.
 	objects *objects.Set
 	// services are the existing services, by name.
 	services map[string]*clusterpb.Service
 	request  *kubepb.WriteDocumentsRequest
 	tasks    func(service string) []*clusterpb.Task
+	isUsed   func(*corev1.PersistentVolumeClaim) bool
 	// storage returns the storage objects of all namespaces, as they were before the write.
 	storage func() *binding.Inventory
 	// report collects the errors and warnings about the written object.
@@ -204,7 +210,7 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 	case *corev1.PersistentVolume:
 		was, _ := old.(*corev1.PersistentVolume)
 		checkVolume(obj, &p.report)
-		checkClaimsOf(p.storage(), obj, was, &p.report)
+		checkClaimsOf(p, obj, was)
 	case *storagev1.StorageClass:
 		checkClass(obj, &p.report)
 	case *corev1.Service:

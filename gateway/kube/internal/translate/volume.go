@@ -44,8 +44,8 @@ func checkVolume(v *corev1.PersistentVolume, r *verdict.Report) {
 }
 
 // checkClaimsOf warns if a write of a PersistentVolume does not have the expected effect on claims. old is nil on creation.
-func checkClaimsOf(inv *binding.Inventory, v, old *corev1.PersistentVolume, r *verdict.Report) {
-	at := field.NewPath("spec")
+func checkClaimsOf(p *planner, v, old *corev1.PersistentVolume) {
+	inv, r, at := p.storage(), &p.report, field.NewPath("spec")
 	if old != nil {
 		same := slices.Equal(v.Spec.MountOptions, old.Spec.MountOptions) && equality.Semantic.DeepEqual(v.Spec.NodeAffinity, old.Spec.NodeAffinity)
 		if !same && slices.ContainsFunc(inv.Claims, func(c *corev1.PersistentVolumeClaim) bool { return binding.IsReserved(old, c) }) {
@@ -56,8 +56,15 @@ func checkClaimsOf(inv *binding.Inventory, v, old *corev1.PersistentVolume, r *v
 	if ref := v.Spec.ClaimRef; ref != nil && ref.UID != "" {
 		r.Warn(at.Child("claimRef", "uid"), "no new claim has this UID: remove it to bind a claim by its name")
 	}
+	takes := func(c *corev1.PersistentVolumeClaim) bool {
+		isNext := c.Status.Phase == corev1.ClaimPending && binding.Fits(v, c) && (c.Spec.VolumeName == "" || c.Spec.VolumeName == v.Name)
+		return isNext || binding.Admits(c, v) && !p.isUsed(c)
+	}
+	if slices.ContainsFunc(inv.Claims, takes) {
+		return
+	}
 	for _, c := range inv.Claims {
-		if !binding.IsStatic(c) && binding.Fits(v, withoutClass(c)) {
+		if !binding.IsStatic(c) && (binding.RefersTo(v, c) || binding.Fits(v, c) || inv.IsNamesake(v, c)) {
 			r.Warn(at, "the claim %s/%s keeps the volume that it already has: to use this one, create a claim with volumeName %s", c.Namespace, c.Name, v.Name)
 			return
 		}

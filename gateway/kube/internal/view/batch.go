@@ -12,7 +12,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	"github.com/muster/muster/proto/volume"
 )
 
 // batch applies the parts of one batch of changes to a State. It marks each affected unit (a group of objects that are
@@ -120,10 +119,10 @@ func (b *batch) applyBalancers(p *kubepb.FollowDocumentsResponse) {
 
 func (b *batch) applyVolumes(p *kubepb.FollowDocumentsResponse) {
 	for _, name := range p.GetGoneVolumes() {
-		delete(b.pausedVolumes, name)
+		delete(b.volumes, name)
 	}
 	for _, v := range p.GetVolumes() {
-		b.pausedVolumes[v.GetId()] = !v.GetRemoved() && v.GetPolicy().GetAvailability() == volume.Pause
+		b.volumes[v.GetId()] = v
 	}
 }
 
@@ -194,7 +193,7 @@ func (b *batch) propagate() {
 		case kinds.Namespaces:
 			b.dirty[unit{kind: builtinUnit}] = true
 		}
-		if key.Resource == kinds.IngressClasses { // it may replace the built-in class as the default
+		if key.Resource == kinds.IngressClasses || key.Resource == kinds.StorageClasses { // it may replace the built-in class as the default
 			b.dirty[unit{kind: builtinUnit}] = true
 		}
 		if IsProvided(key) {

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
 	"github.com/muster/muster/internal/kube/kubename"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/volume"
 )
 
 const (
@@ -36,15 +37,23 @@ func (s *State) renderBuiltins() []kinds.Object {
 	}
 	isDefault := strconv.FormatBool(network.NewClasses(s.Objects("")).ExternalDefault() == "")
 	list := []kinds.Object{
-		&storagev1.StorageClass{
-			ObjectMeta:  meta(kinds.StorageClasses, className, map[string]string{"storageclass.kubernetes.io/is-default-class": "true"}),
-			Provisioner: "muster/volume", ReclaimPolicy: new(corev1.PersistentVolumeReclaimDelete),
-			VolumeBindingMode: new(storagev1.VolumeBindingImmediate), AllowVolumeExpansion: new(true),
-		},
 		&networkingv1.IngressClass{
 			ObjectMeta: meta(kinds.IngressClasses, className, map[string]string{networkingv1.AnnotationIsDefaultIngressClass: isDefault}),
 			Spec:       networkingv1.IngressClassSpec{Controller: network.Controller},
 		},
+	}
+	hasOtherDefault := slices.ContainsFunc(s.Objects(""), func(obj kinds.Object) bool {
+		class, ok := obj.(*storagev1.StorageClass)
+		return ok && binding.IsDefault(class)
+	})
+	for _, class := range binding.BuiltinClasses() {
+		class.ObjectMeta = meta(kinds.StorageClasses, class.Name, nil)
+		if class.Name == className {
+			class.Annotations = map[string]string{binding.DefaultAnnotation: strconv.FormatBool(!hasOtherDefault)}
+		}
+		if s.stored(Key{Resource: kinds.StorageClasses, Name: class.Name}) == nil {
+			list = append(list, class)
+		}
 	}
 	for _, name := range kubename.BuiltinNamespaces() {
 		if s.stored(Key{Resource: kinds.Namespaces, Name: name}) != nil {
@@ -101,7 +110,9 @@ func (s *State) SetsWithoutClaims() (keys []Key) {
 		}
 		missing := func(v corev1.Volume) bool {
 			name := v.PersistentVolumeClaim.ClaimName
-			return s.stored(Key{kinds.PersistentVolumeClaims, set.Namespace, name}) == nil && !s.pausedVolumes[names.Volume(set.Namespace, name)]
+			old := s.volumes[names.Volume(set.Namespace, name)]
+			isPaused := !old.GetRemoved() && old.GetPolicy().GetAvailability() == volume.Pause // until the deleted claim's pod has stopped
+			return s.stored(Key{kinds.PersistentVolumeClaims, set.Namespace, name}) == nil && !isPaused
 		}
 		for p := range w.podsOfSlots(1, 1+int(w.service.GetSpec().GetReplicated().GetReplicas())) {
 			if p.active() && slices.ContainsFunc(claimVolumes(set, p.Task), missing) {

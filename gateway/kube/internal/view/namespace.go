@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/binding"
 	"github.com/muster/muster/internal/kube/kubename"
 )
 
@@ -30,8 +31,11 @@ func (b *batch) setRootCA(roots []byte) {
 	}
 }
 
-// IsProvided reports whether a namespace has an object with this key without any document.
+// IsProvided reports whether a namespace or the cluster has an object with this key without any document.
 func IsProvided(key Key) bool {
+	if key.Resource == kinds.StorageClasses {
+		return key.Name == binding.LocalPath
+	}
 	for _, b := range kubename.BuiltinServices() {
 		if key.Namespace == b.Namespace && key.Name == b.Name {
 			return key.Resource == kinds.Services || key.Resource == kinds.Endpoints || key.Resource == kinds.EndpointSlices

@@ -73,9 +73,8 @@ type State struct {
 	workloads workloads
 	balancers map[Key]*clusterpb.Balancer // by the key of the Service
 	nodes     nodes
-	// pausedVolumes is keyed by name. The volume of a deleted claim is paused until its pod has stopped.
-	pausedVolumes map[string]bool
-	rootCA        string
+	volumes   map[string]*clusterpb.Volume // by name
+	rootCA    string
 	// ordersWildcards is set if the cluster has a DNS provider for ACME.
 	ordersWildcards bool
 
@@ -89,13 +88,13 @@ func New() *State {
 	return &State{
 		Policy: kuberbac.New(nil), policyDocuments: make(map[string]*clusterpb.Document),
 
-		documents:     make(map[string]map[Key]document),
-		pausedVolumes: make(map[string]bool),
-		workloads:     newWorkloads(),
-		balancers:     make(map[Key]*clusterpb.Balancer),
-		nodes:         nodes{byID: make(map[string]*clusterpb.Node)},
-		dirty:         map[unit]bool{{kind: builtinUnit}: true},
-		outputs:       make(map[unit][]output),
+		documents: make(map[string]map[Key]document),
+		volumes:   make(map[string]*clusterpb.Volume),
+		workloads: newWorkloads(),
+		balancers: make(map[Key]*clusterpb.Balancer),
+		nodes:     nodes{byID: make(map[string]*clusterpb.Node)},
+		dirty:     map[unit]bool{{kind: builtinUnit}: true},
+		outputs:   make(map[unit][]output),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate/binding"
 	"github.com/muster/muster/gateway/kube/internal/translate/names"
+	"github.com/muster/muster/internal/kube/kubeclaim"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/kube/kubepod"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -66,6 +67,55 @@ func (s *State) User(obj kinds.Object) string {
 		}
 	}
 	return ""
+}
+
+// IsUsed reports whether the own volume of a claim may have data, or a placed pod mounts it. Data can also come from a
+// restore, a container or a retained volume.
+func (s *State) IsUsed(c *corev1.PersistentVolumeClaim) bool {
+	name := names.Volume(c.Namespace, c.Name)
+	switch v := s.volumes[name]; {
+	case v.GetRemoved(), v.GetSuccessor() != nil: // the data and the pods belong to a deleted claim
+		return false
+	case v != nil && !kubeclaim.IsBlank(v):
+		return true
+	}
+	for _, n := range s.nodes.byID {
+		if volume.On(n, name) != nil {
+			return true
+		}
+	}
+	return s.User(c) != ""
+}
+
+// NeededClaims returns the unprovisioned claims that are used, or that a pod waits for.
+func (s *State) NeededClaims() (claims []*corev1.PersistentVolumeClaim) {
+	for _, obj := range s.List(kinds.PersistentVolumeClaims) {
+		c, _ := obj.(*corev1.PersistentVolumeClaim)
+		needs := func(w *workload) bool { return needsClaim(w, c.Name) }
+		if binding.LateOf(c) != binding.Never && (slices.ContainsFunc(s.workloads.in(c.Namespace), needs) || s.IsUsed(c)) {
+			claims = append(claims, c)
+		}
+	}
+	return claims
+}
+
+// needsClaim reports whether a workload has a pod that mounts a claim. The first pod of a StatefulSet needs the claims of
+// all ordinals, so that later pods and an autoscaler do not wait.
+func needsClaim(w *workload, claim string) bool {
+	if w.deleted || w.owner == nil {
+		return false
+	}
+	set, isSet := w.owner.(*appsv1.StatefulSet)
+	isOwn := isSet && slices.ContainsFunc(set.Spec.VolumeClaimTemplates, func(template corev1.PersistentVolumeClaim) bool {
+		ordinal, ok := strings.CutPrefix(claim, names.Claim(template.Name, set.Name, ""))
+		return ok && strings.Trim(ordinal, "0123456789") == ""
+	})
+	for p := range w.pods() {
+		if isOwn || mountsClaim(w, p.Task, claim) {
+			return w.service.GetSpec().GetBlocked() == ""
+		}
+	}
+	return false
 }
 
 // placedPods returns the tasks of the pods that Kubernetes would keep on their nodes. That includes a pod between two

@@ -20,6 +20,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/binding"
 	"github.com/muster/muster/gateway/kube/internal/translate/network"
 )
 
@@ -31,14 +32,14 @@ const (
 
 // displayName returns the Name cell. It marks the default classes.
 func displayName(obj kinds.Object) string {
-	switch obj.(type) {
+	switch obj := obj.(type) {
 	case *networkingv1.IngressClass:
 		if network.IsDefault(obj) {
 			return obj.GetName() + " (default)"
 		}
 	case *storagev1.StorageClass:
-		if obj.GetName() == className {
-			return className + " (default)"
+		if binding.IsDefault(obj) {
+			return obj.GetName() + " (default)"
 		}
 	}
 	return obj.GetName()

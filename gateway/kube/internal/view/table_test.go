@@ -43,7 +43,7 @@ func TestRows(t *testing.T) {
 			{kinds.PersistentVolumeClaims, deleted + ", status: {phase: Bound, capacity: {storage: 1Gi}}", "web|Terminating||1Gi"},
 			{kinds.PersistentVolumes, "spec: {accessModes: [ReadWriteMany, ReadWriteOnce], claimRef: {namespace: a, name: b}}", "web|1Gi|RWO,RWX|Retain||a/b"},
 			{kinds.StorageClasses, "", "web|kubernetes.io/no-provisioner|Delete|Immediate|false"},
-			{kinds.StorageClasses, "metadata: {name: muster}", "muster (default)"},
+			{kinds.StorageClasses, "provisioner: a, metadata: {annotations: {storageclass.kubernetes.io/is-default-class: 'true'}}", "web (default)"},
 			{kinds.Nodes, "metadata: {labels: {a: b, node-role.kubernetes.io/c: ''}}, status: {conditions: [{type: Ready, status: 'True'}]}", "web|Ready|c"},
 			{kinds.Nodes, "spec: {unschedulable: true}, status: {conditions: [{type: Ready}, {status: 'True'}]}", "web|NotReady,SchedulingDisabled|<none>"},
 			{kinds.Nodes, "status: {addresses: [{type: InternalIP, address: 192.0.2.1}, {address: a}]}", "web|NotReady|<none>|5m||192.0.2.1"},

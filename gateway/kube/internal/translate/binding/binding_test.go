@@ -45,6 +45,7 @@ func TestMatch(t *testing.T) {
 		"name before selector": {"", "", "volumeName: b, selector: {matchLabels: {disk: a}}", "b"},
 		"name with a class":    {"", "", "volumeName: b, storageClassName: a", ""},
 		"name without a class": {"", "storageClassName: a", "volumeName: b, storageClassName: null", ""},
+		"name in k3s' default": {"", "storageClassName: local-path", "volumeName: b, storageClassName: null", "b"},
 		"named by the volume":  {"", named + "}", "", "b"},
 		"reserved":             {named + "}", named + ", uid: data}", "", "b"},
 		"released":             {named + ", uid: earlier}", "", "", "b"},

@@ -1,0 +1,60 @@
+package translate
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/muster/muster/gateway/kube/internal/kinds"
+	"github.com/muster/muster/gateway/kube/internal/translate/binding"
+)
+
+// provisionBatch limits the claims of one write, so that it fits in a log entry.
+const provisionBatch = 100
+
+// lateClaims returns the unused claims that give up their own volumes for PersistentVolumes.
+func lateClaims(s State) (claims []*corev1.PersistentVolumeClaim) {
+	inv := binding.New(s.List)
+	for _, claim := range inv.Claims {
+		if inv.RequestsLate(claim) && !s.IsUsed(claim) {
+			inv.Promise(claim)
+			claims = append(claims, claim)
+		}
+	}
+	return claims
+}
+
+// LateBindings returns the writes that replace the own volumes of unused claims with placeholders. They are part of [Due].
+func LateBindings(s State) (writes []Write) {
+	for _, claim := range lateClaims(s) {
+		writes = append(writes, Write{Object: claim, apply: func(p *planner, _ kinds.Object) {
+			pending := claim.DeepCopy()
+			declarePlaceholder(p, pending)
+			p.store(pending)
+		}})
+	}
+	return writes
+}
+
+// Provisions returns the writes after which these unprovisioned claims keep their own volumes, and their pods can start.
+// It omits the claims of [LateBindings]. The rules of [Due] apply.
+func Provisions(s State, claims []*corev1.PersistentVolumeClaim) (writes []Write) {
+	late, byNamespace := lateClaims(s), make(map[string][]*corev1.PersistentVolumeClaim)
+	for _, claim := range claims {
+		if !slices.Contains(late, claim) {
+			provisioned := claim.DeepCopy()
+			provisioned.Status = binding.Never.Status()
+			byNamespace[claim.Namespace] = append(byNamespace[claim.Namespace], provisioned)
+		}
+	}
+	for _, list := range byNamespace {
+		for batch := range slices.Chunk(list, provisionBatch) {
+			writes = append(writes, Write{Object: batch[0], apply: func(p *planner, _ kinds.Object) {
+				for _, claim := range batch {
+					p.store(claim)
+				}
+			}})
+		}
+	}
+	return writes
+}

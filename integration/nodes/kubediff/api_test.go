@@ -69,21 +69,21 @@ func (s *side) request(method, target string, body []byte) ([]byte, error) {
 func (s *session) url(ref string) string {
 	ref, selector, _ := strings.Cut(ref, "?")
 	kind, name, _ := strings.Cut(ref, "/")
-	if kind == "ingressclass" {
-		return path.Join("/apis", kinds[kind].version, "ingressclasses", name)
+	if _, singular := kinds[kind]; !singular {
+		kind = strings.TrimSuffix(kind, "s")
 	}
-	kind = strings.TrimSuffix(kind, "s")
 	root := "/api/v1"
 	if version := kinds[kind].version; version != "v1" {
 		root = "/apis/" + version
 	}
-	if kind != "node" && kind != "namespace" {
+	if !slices.Contains([]string{"node", "namespace", "ingressclass", "storageclass", "pv"}, kind) {
 		root += "/namespaces/" + s.Name
 	}
 	if selector != "" {
 		selector = "?labelSelector=" + url.QueryEscape(selector)
 	}
-	return path.Join(root, kind+"s", name) + selector
+	plural := strings.NewReplacer("classs", "classes", "policys", "policies", "endpointss", "endpoints").Replace(strings.ToLower(kinds[kind].name) + "s")
+	return path.Join(root, plural, name) + selector
 }
 
 // objects are the decoded objects that a reference selects.

@@ -62,6 +62,10 @@ var kinds = map[string]struct{ version, name string }{
 	"event":          {"v1", "Event"},
 	"job":            {"batch/v1", "Job"},
 	"namespace":      {"v1", "Namespace"},
+	"networkpolicy":  {"networking.k8s.io/v1", "NetworkPolicy"},
+	"pv":             {"v1", "PersistentVolume"},
+	"pvc":            {"v1", "PersistentVolumeClaim"},
+	"storageclass":   {"storage.k8s.io/v1", "StorageClass"},
 	"node":           {"v1", "Node"},
 	"pod":            {"v1", "Pod"},
 	"replicaset":     {"apps/v1", "ReplicaSet"},
@@ -79,6 +83,10 @@ func (o object) manifest(hostDir string) fields {
 	switch kind {
 	case "pod":
 		spec = pod
+	case "pv":
+		spec = with(fields{"accessModes": []string{"ReadWriteOnce"}, "capacity": fields{"storage": "1Gi"}, "hostPath": fields{"path": hostDir}}, spec)
+	case "pvc":
+		spec = with(fields{"accessModes": []string{"ReadWriteOnce"}, "resources": fields{"requests": fields{"storage": "1Gi"}}}, spec)
 	case "job":
 		spec = with(job, spec)
 	case "cronjob":

@@ -32,3 +32,29 @@
     token TOKEN nightly
     kubectl --token $TOKEN rollout restart deployment/app
     await pods?app=app count=1 metadata.uid!=$OLD @Ready.status=True
+
+- name: group-binding-keeps-other-rights
+  objects:
+  - is: serviceaccount/op
+  - {is: pod/op, pod: {serviceAccountName: op}}
+  - {is: secret/gen, stringData: {value: a}}
+  - {is: pod/app, host: true, volumes: {gen: {secret: {secretName: gen}}}}
+  steps: |
+    kubectl annotate namespace group-binding-keeps-other-rights muster.kubernetes.io/trust-bindings=true
+    kubectl create role op --verb=get,patch --resource=secrets
+    kubectl create rolebinding op --role=op --serviceaccount=group-binding-keeps-other-rights:op
+    kubectl create role leases --verb=get,create,update --resource=leases
+    kubectl create rolebinding leases --role=leases --group=system:serviceaccounts:group-binding-keeps-other-rights
+    await pod/op @Ready.status=True
+    token TOKEN op
+    kubectl --token $TOKEN patch secret gen -p '{"stringData":{"value":"b"}}'
+    kubectl auth can-i create leases --as system:serviceaccount:group-binding-keeps-other-rights:op
+
+# The reference does not enforce policies, so the case shows only that one manifest serves both sides.
+- name: policy-denies-both-directions
+  objects:
+  - is: networkpolicy/deny
+    metadata: {annotations: {muster.kubernetes.io/ignore: spec.egress}}
+    spec: {podSelector: {}, policyTypes: [Ingress, Egress]}
+  steps: |
+    show networkpolicy/deny spec.policyTypes

@@ -50,3 +50,23 @@
 - name: default-account-is-selectable
   objects: [{is: pod/app}]
   steps: kubectl get pods --field-selector spec.serviceAccountName=default -o name
+
+- name: cron-limits-manual-jobs
+  objects:
+  - is: cronjob/app
+    host: true
+    sh: test -e /host/works
+    spec: {suspend: true, successfulJobsHistoryLimit: 1, failedJobsHistoryLimit: 1}
+    job: {backoffLimit: 0}
+  steps: |
+    kubectl create job bad1 --from=cronjob/app
+    await job/bad1 @Failed.status=True
+    kubectl create job bad2 --from=cronjob/app
+    await job/bad2 @Failed.status=True
+    touch works
+    kubectl create job good1 --from=cronjob/app
+    await job/good1 @Complete.status=True
+    kubectl create job good2 --from=cronjob/app
+    await job/good2 @Complete.status=True
+    await jobs count=2
+    show jobs metadata.name

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/dbus"
+	"golang.org/x/sys/unix"
 )
 
 // A limit that Reserve sets is limitMark above a multiple of limitStep. That distinguishes it from an administrator's
@@ -22,7 +23,18 @@ type Memory struct{ Total, Available int64 }
 // HostMemory measures the host whose procfs is mounted at proc. It returns the zero value if that fails.
 func HostMemory(proc string) Memory {
 	info, arc := read(proc, "meminfo"), read(proc, "spl/kstat/zfs/arcstats")
-	return Memory{Field(info, "MemTotal:") << 10, Field(info, "MemAvailable:")<<10 + max(0, Field(arc, "size")-Field(arc, "c_min"))}
+	total, cache := Field(info, "MemTotal:")<<10, max(0, Field(arc, "size")-Field(arc, "c_min"))
+	if cache > 0 && hasOwnMeminfo(proc) {
+		cache = 0
+	}
+	return Memory{total, min(total, Field(info, "MemAvailable:")<<10+cache)}
+}
+
+// hasOwnMeminfo reports whether another file is mounted over meminfo. lxcfs does that to show a system container's
+// memory, which does not include the host's ZFS cache.
+func hasOwnMeminfo(proc string) bool {
+	var dir, file unix.Stat_t
+	return unix.Stat(proc, &dir) == nil && unix.Stat(filepath.Join(proc, "meminfo"), &file) == nil && dir.Dev != file.Dev
 }
 
 // DefaultReserve covers the page cache of the daemon, containerd and their children, and a burst of their heaps.

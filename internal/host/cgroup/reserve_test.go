@@ -1,7 +1,9 @@
 package cgroup
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"testing"
 )
@@ -82,6 +84,36 @@ func TestContainerOf(t *testing.T) {
 			if got := p.ContainerOf(path); got != want {
 				t.Errorf("%s in %s: got %q, want %q", path, p, got, want)
 			}
+		}
+	}
+}
+
+func TestHostMemoryWithZFS(t *testing.T) {
+	// A link to another file system stands for the mount of lxcfs.
+	elsewhere, err := os.MkdirTemp("/dev/shm", "meminfo") //nolint:usetesting // t.TempDir has only one file system
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(elsewhere)
+	for name, tt := range map[string]struct {
+		lxcfs       bool
+		cache, want int64
+	}{
+		"a host":              {false, 500, 600},
+		"more than the total": {false, 6000, 2048},
+		"a system container":  {true, 500, 100},
+	} {
+		proc := t.TempDir()
+		meminfo, arc := proc+"/meminfo", proc+"/spl/kstat/zfs"
+		errs := []error{os.MkdirAll(arc, 0o755), os.WriteFile(arc+"/arcstats", fmt.Appendf(nil, "c_min 4 0\nsize 4 %d\n", tt.cache*mib), 0o644)}
+		if tt.lxcfs {
+			errs = append(errs, os.Symlink(elsewhere+"/meminfo", meminfo))
+		}
+		if err := errors.Join(append(errs, os.WriteFile(meminfo, []byte("MemTotal: 2097152 kB\nMemAvailable: 102400 kB\n"), 0o644))...); err != nil {
+			t.Fatal(err)
+		}
+		if got := HostMemory(proc); got != (Memory{Total: 2048 * mib, Available: tt.want * mib}) {
+			t.Errorf("%s: %d of %d MiB are available, want %d", name, got.Available/mib, got.Total/mib, tt.want)
 		}
 	}
 }

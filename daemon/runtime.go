@@ -112,6 +112,9 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	if r.appArmor, err = apparmor.LoadDefault(ctx); err != nil {
 		log.WarnContext(ctx, "cannot load the default AppArmor profile", "containers_confined", r.appArmor != "", "err", err)
 	}
+	if r.appArmor == "" && apparmor.Manageable() {
+		r.host.AppArmorFailure = err
+	}
 	if err := r.initCrun(ctx); err != nil {
 		return nil, err
 	}

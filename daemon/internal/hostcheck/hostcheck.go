@@ -33,6 +33,9 @@ const optionalPeriod = time.Hour
 
 // Host holds the results of the tests.
 type Host struct {
+	// AppArmorFailure is the reason why containers have no profile although the host has AppArmor. Set it before the checks run.
+	AppArmorFailure error
+
 	machine     confinement.Machine
 	snapshotDir string
 	isMember    func() bool
@@ -149,6 +152,12 @@ func (h *Host) degraded(ctx context.Context) error {
 		errs = append(errs, &finding.Error{
 			Cause: cause, Key: kernelfeature.Seccomp, Text: "containers run without a system call filter, because seccomp is missing",
 			Remedy: "Boot a kernel with CONFIG_SECCOMP_FILTER.",
+		})
+	}
+	if h.AppArmorFailure != nil {
+		errs = append(errs, &finding.Error{
+			Cause: cause, Key: "apparmor", Text: "containers run without an AppArmor profile: " + h.AppArmorFailure.Error(),
+			Remedy: "Install or repair apparmor_parser (apt install apparmor), and restart the daemon. Only new containers get the profile.",
 		})
 	}
 	return errors.Join(errs...)

@@ -2,6 +2,7 @@ package hostcheck
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -67,5 +68,24 @@ func TestOptionalFeaturesAreRarelyRetested(t *testing.T) {
 				t.Errorf("%s: %d tests, want %d", name, tests, tt.want)
 			}
 		})
+	}
+}
+
+func TestUnconfinedContainersAreAWarning(t *testing.T) {
+	for failure, want := range map[error]string{
+		nil:                     "",
+		errors.New("no parser"): "warning=true containers run without an AppArmor profile: no parser",
+	} {
+		h := &Host{AppArmorFailure: failure, machine: confinement.Machine{Seccomp: true}, isMember: func() bool { return true }, tested: make(chan struct{})}
+		close(h.tested)
+		var got strings.Builder
+		for _, c := range h.Checks() {
+			if err := c.Look(t.Context()); err != nil {
+				fmt.Fprintf(&got, "warning=%t %v", c.Warning, err)
+			}
+		}
+		if got.String() != want {
+			t.Errorf("got %q, want %q", &got, want)
+		}
 	}
 }

@@ -48,6 +48,14 @@ func (k kernel) loadDefault(ctx context.Context) (string, error) {
 	return Default, err
 }
 
+// Manageable reports whether the daemon may load profiles at all. In most containers, only their host can.
+func Manageable() bool { return hostKernel().manageable() }
+
+func (k kernel) manageable() bool {
+	_, err := os.Stat(k.sys + "/kernel/security/apparmor")
+	return err == nil && os.Getenv("container") == ""
+}
+
 // Ensure returns an error unless a process can be started with the named profile. It reloads the default profile if
 // that profile is missing, for example after aa-remove-unknown. It returns nil for an empty name.
 func Ensure(ctx context.Context, name string) error { return hostKernel().ensure(ctx, name) }

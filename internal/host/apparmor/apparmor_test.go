@@ -83,3 +83,19 @@ func TestLoadedProfileIsReplaced(t *testing.T) {
 		t.Errorf("a container's start ran the parser: %v", err)
 	}
 }
+
+func TestManageable(t *testing.T) {
+	for _, tt := range []struct {
+		file, container string
+		want            bool
+	}{
+		{"kernel/security/apparmor/profiles", "", true},
+		{"kernel/security/apparmor/profiles", "lxc", false},
+		{"module/apparmor/parameters/enabled", "", false},
+	} {
+		t.Setenv("container", tt.container)
+		if got := (kernel{sys: sysfs(t, tt.file, "")}).manageable(); got != tt.want {
+			t.Errorf("%+v: got %t", tt, got)
+		}
+	}
+}

@@ -117,6 +117,18 @@ func TestShortenError(t *testing.T) {
 	}
 }
 
+func TestDeniedSysctlNamesTheRemedy(t *testing.T) {
+	for text, want := range map[string]bool{
+		"open sysctl net.ipv4.ip_unprivileged_port_start file: reopen fd 8: permission denied": true,
+		"open sysctl net.ipv4.typo file: no such file or directory":                            false,
+	} {
+		got := shortenError(errors.New("runc create failed: error during container init: " + text + ": unknown")).Error()
+		if !strings.HasPrefix(got, text) || strings.Contains(got, "lxc-pve") != want {
+			t.Errorf("got %q, want the remedy: %t", got, want)
+		}
+	}
+}
+
 // TestMountOptions checks the options passed to the runtime for each kind of mount.
 func TestMountOptions(t *testing.T) {
 	bind := func(source string, change ...func(*clusterpb.BindMount)) *clusterpb.Mount {

@@ -222,6 +222,9 @@ var runcPrefixes = lazyregexp.New(`^(failed to create shim task|failed to start 
 	`runc (create|start) failed|unable to start container process|error during container init|` +
 	`failed to create task for container|cannot start a container that has stopped): `)
 
+// deniedSysctl matches runc's error under older AppArmor profiles of LXC, which mistake its /proc/sys for /sys.
+var deniedSysctl = lazyregexp.New(`open sysctl \S+ file: reopen fd \d+: permission denied`)
+
 // shortenError shortens a containerd error to the part that the user can act on, such as `exec: "foo":
 // executable file not found in $PATH`. It preserves the error kind.
 func shortenError(err error) error {
@@ -236,6 +239,9 @@ func shortenError(err error) error {
 	text = strings.TrimSuffix(strings.TrimSuffix(text, ": unknown"), ": unknown error")
 	if strings.HasPrefix(text, "exec: ") { // runc's errors come as text only
 		err = errors.Join(err, executor.ErrCommand)
+	}
+	if deniedSysctl().MatchString(text) {
+		text += "; in an LXC container, update LXC's AppArmor profile on the host (Proxmox: lxc-pve 6.0.5-2 or later), and restart that container"
 	}
 	return &shortError{text: text, err: err}
 }

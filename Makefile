@@ -513,9 +513,14 @@ REPOSITORY ?= dist/repository
 .PHONY: release
 release: setup $(ARCHES:%=programs-%) clients $(PACKERS) $(TOOLS)/nfpm ## Build tarballs, .deb and .rpm packages, SBOMs and checksums for ARCHES (amd64 arm64), and archives of CLIENTS, into dist/. SIGNING_KEY signs them, and adds apt and dnf repositories.
 	rm -rf dist
-	tools/release/pack $(VERSION) dist $(foreach target,$(ARCHES) $(CLIENTS),$(target)=bin/$(target))
 ifdef SIGNING_KEY
 	@tools/setup --sign
+	tools/release/sign-keyring $(VERSION) dist
+else ifdef RELEASE_KEYRING
+	install -D -m 0644 "$(RELEASE_KEYRING)" dist/release-keyring.asc
+endif
+	tools/release/pack $(VERSION) dist $(foreach target,$(ARCHES) $(CLIENTS),$(target)=bin/$(target))
+ifdef SIGNING_KEY
 	tools/release/sign dist
 	tools/release/repository "$(REPOSITORY)" dist
 else

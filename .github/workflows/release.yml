@@ -1,5 +1,5 @@
 # Builds, signs and publishes the release that a tag names. CONTRIBUTING.md lists the required repository settings.
-# Each job has one privilege: the build sees no secret, and the job that has the key cannot publish.
+# Each job has one privilege: the build sees no secret, and the jobs that have the key cannot publish.
 name: release
 
 on:
@@ -18,7 +18,28 @@ env:
   GH_REPO: ${{ github.repository }}
 
 jobs:
+  # The packages contain the signed keyring, so it precedes the build.
+  keyring:
+    runs-on: ubuntu-24.04
+    environment: release
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - name: Sign the keyring
+        env:
+          ARMORED_KEY: ${{ secrets.SIGNING_KEY }}
+          SIGNING_PASSPHRASE: ${{ secrets.SIGNING_PASSPHRASE }}
+        run: SIGNING_KEY=<(printenv ARMORED_KEY) tools/release/sign-keyring "${GITHUB_REF_NAME#v}" keyring
+      - uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
+        with:
+          name: keyring
+          path: keyring
+
   build:
+    needs: keyring
     runs-on: ubuntu-24.04
     container: debian:12
     timeout-minutes: 120
@@ -37,10 +58,15 @@ jobs:
         with:
           go-version-file: go.mod
           cache: false
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with:
+          name: keyring
+          path: /tmp/keyring
       - name: Build
         run: |
           test "v$(tools/release/version)" = "$GITHUB_REF_NAME"
-          make release RELEASE_URL="$GITHUB_SERVER_URL/$GH_REPO/releases/download/$GITHUB_REF_NAME"
+          make release RELEASE_KEYRING=/tmp/keyring/release-keyring.asc \
+            RELEASE_URL="$GITHUB_SERVER_URL/$GH_REPO/releases/download/$GITHUB_REF_NAME"
       - name: Add the sources of the LGPL libraries in runc
         working-directory: dist
         run: |

@@ -91,7 +91,8 @@ verify() {
   if [ -z "$key" ] && [ -s "$stored_key" ]; then key=$stored_key; fi
   case $key in '' | none) return ;; esac
   remedy='specify another key with --release-key FILE, or skip verification with --release-key none'
-  command -v gpgv >/dev/null || fail "install gpgv, to verify the release with $key"
+  command -v gpgv >/dev/null ||
+    fail "install gpgv, to verify the release with $key; on Amazon Linux, run: dnf swap gnupg2-minimal gnupg2"
   # The key may be a pipe, which can be read only once.
   cat "$key" >"$work/key" || fail "cannot read the release key $key"
   dearmor "$work/key" >"$work/key.gpg" || fail "the release key $key is damaged"
@@ -102,19 +103,26 @@ verify() {
   esac
   download SHA256SUMS || fail "cannot fetch SHA256SUMS from $from"
   download SHA256SUMS.asc || fail "$from has no signature; $remedy"
-  status=$(gpgv --homedir "$work" --keyring "$work/key.gpg" --status-fd 1 "$work/SHA256SUMS.asc" "$work/SHA256SUMS") || status=
-  # gpgv also succeeds for an expired or revoked key, but does not report GOODSIG then.
-  echo "$status" | grep -q '^\[GNUPG:\] GOODSIG ' || fail "$from has no valid signature by $key; $remedy"
+  status=$(gpgv --homedir "$work" --keyring "$work/key.gpg" --status-fd 1 "$work/SHA256SUMS.asc" "$work/SHA256SUMS" 2>"$work/log") || true
+  # Only GOODSIG counts: gpgv succeeds for an expired or revoked key, and fails if a second signer is unknown.
+  if ! echo "$status" | grep -q '^\[GNUPG:\] GOODSIG '; then
+    cat "$work/log" >&2
+    fail "$from has no valid signature by $key; $remedy"
+  fi
+  echo "$status" | sed -n 's/^\[GNUPG:\] VALIDSIG .* /The release is signed by key /p' >&2
   grep -qxF "$1" "$work/SHA256SUMS" || fail "this script does not belong to the signed release in $from; nothing was installed"
 }
 
-# store_key keeps the key that verified this release, for later upgrades.
+# store_key keeps the key that verified this release, for later upgrades. It then applies the release's keyring.
 store_key() {
   [ -e "$work/key.gpg" ] || return 0
   mkdir -p "${stored_key%/*}"
   cp "$work/key.gpg" "$stored_key.new"
-  sync "$stored_key.new"
+  sync "$stored_key.new" -d
   mv -f "$stored_key.new" "$stored_key"
+  [ -e "$files/lib/muster/release-keyring.asc" ] || return 0
+  installed=$("$to/bin/muster" --version 2>/dev/null | cut -d' ' -f3)
+  "$files/bin/muster" system update-release-key "$stored_key" "$files/lib/muster/release-keyring.asc" "$installed" || true
 }
 
 # fetch FILE downloads a release file into $work and verifies it.
@@ -150,7 +158,7 @@ each_program() {
 stage() {
   # A link saves writing a file twice. In other directories, only a copy gets the right SELinux label.
   if [ "$2" != "$lib" ] || ! ln -f "$1" "$2/.${1##*/}.new" 2>/dev/null; then cp "$1" "$2/.${1##*/}.new"; fi
-  sync "$2/.${1##*/}.new"
+  sync "$2/.${1##*/}.new" -d # without -d, the sync of Rust coreutils waits for all file systems
 }
 replace() { mv -f "$2/.${1##*/}.new" "$2/${1##*/}"; }
 unstage() { rm -f "$2/.${1##*/}.new" || true; }

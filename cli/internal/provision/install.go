@@ -176,6 +176,9 @@ func (p *provisioner) install(ctx context.Context, h *host) error {
 	case release.RPM:
 		installer = []string{"rpm", "--upgrade", "--nosignature", "--oldpackage", "--replacepkgs", name}
 	}
+	if p.key == noKey { // a package would update the host's keys
+		installer = append([]string{"env", keyVariable + "=" + noKey}, installer...)
+	}
 	if h.facts.version == "" {
 		p.printf(h, "installing")
 	} else {

@@ -31,7 +31,7 @@ type provisioner struct {
 	// release is nil if noRelease has the reason.
 	release   *release.Release
 	noRelease error
-	// keyring has verified the release. It is nil if the client has no key.
+	// keyring has verified the release, which may have updated it since. It is nil if the client has no key.
 	keyring *release.Keyring
 
 	// terminal is held for output, and during a login that may prompt.
@@ -45,6 +45,8 @@ type host struct {
 	facts  facts
 	// format selects the file to install. It is empty if there is nothing to install.
 	format release.Format
+	// keyring replaces the host's release key, unless it is nil.
+	keyring *release.Keyring
 	// files are the verified files to upload.
 	files []release.File
 	// daemon replaces the shell for the last steps.

@@ -31,10 +31,10 @@ const (
 
 // storeKeyScript replaces the file $1 with the base64 data $2. apt reads the file as an unprivileged user.
 const storeKeyScript = `umask 022; mkdir -p "${1%/*}"
-printf %s "$2" | base64 -d >"$1.new"; sync "$1.new"; mv "$1.new" "$1"`
+printf %s "$2" | base64 -d >"$1.new"; sync "$1.new" -d; mv "$1.new" "$1"`
 
 // verifyRelease checks the release's signature with the specified key, or else with the client's stored key, if any.
-// A specified key that verifies the release becomes the stored key.
+// It stores the key that verified the release, with the release's updates.
 func (p *provisioner) verifyRelease(ctx context.Context) error {
 	p.key = cmp.Or(p.key, p.env.Getenv(keyVariable))
 	var stored string
@@ -52,21 +52,40 @@ func (p *provisioner) verifyRelease(ctx context.Context) error {
 	if err != nil {
 		return command.Misusef("release key: %v", err)
 	}
-	if p.keyring, err = release.ParseKeyring(data); err != nil {
+	known, err := release.ParseKeyring(data)
+	if err != nil {
 		return command.Misusef("release key %s: %v", path, err)
 	}
-	fingerprint, err := p.release.Verify(ctx, p.keyring)
+	fingerprint, err := p.release.Verify(ctx, known)
 	if err != nil {
 		return fmt.Errorf("verify with %s: %w; %s", path, err, keyRemedy)
 	}
 	fmt.Fprintf(p.env.Err, "muster %s is signed by key %s\n", p.release.Version, fingerprint)
-	if p.key == "" || p.dryRun || stored == "" {
+	if p.keyring, err = p.rotate(ctx, known); err != nil {
+		p.env.Warn(command.Text(err))
+	}
+	isStored := p.key == "" && p.keyring == known
+	if isStored || p.dryRun || stored == "" {
 		return nil
 	}
 	if err := storeClientKey(stored, p.keyring); err != nil {
 		p.env.Warn("the release key was not stored on this computer: " + command.Text(err))
 	}
 	return nil
+}
+
+// rotate applies the release's keyring, if any, to keys that have verified the release. On failure it returns known,
+// which remains usable.
+func (p *provisioner) rotate(ctx context.Context, known *release.Keyring, installed ...string) (*release.Keyring, error) {
+	rotation, err := p.release.Rotation(ctx)
+	next := known
+	if rotation != nil {
+		next, err = rotation.Apply(known, installed...)
+	}
+	if err != nil {
+		return known, fmt.Errorf("the release key is not updated, so later releases may be rejected: %w", err)
+	}
+	return next, nil
 }
 
 func storeClientKey(path string, keyring *release.Keyring) error {
@@ -78,8 +97,10 @@ func storeClientKey(path string, keyring *release.Keyring) error {
 
 // verifyForHost checks the release's signature with the host's stored key, so that the key also applies to a client
 // that does not have it. A specified key takes precedence. The client's own programs need no signature.
+// It also selects the keys to store on the host.
 func (p *provisioner) verifyForHost(ctx context.Context, h *host) error {
 	if h.facts.releaseKey == "" || p.key != "" || p.From == "" {
+		h.keyring = p.keyring
 		return nil
 	}
 	data, err := base64.StdEncoding.DecodeString(h.facts.releaseKey)
@@ -93,15 +114,23 @@ func (p *provisioner) verifyForHost(ctx context.Context, h *host) error {
 	if err != nil {
 		return fmt.Errorf("verify with the host's %s: %w; %s", hostKeyPath, err, keyRemedy)
 	}
+	next, err := p.rotate(ctx, keyring, h.facts.version)
+	if err != nil {
+		p.printf(h, "warning: %v", err)
+	}
+	if next != keyring {
+		h.keyring = next
+	}
 	return nil
 }
 
-// storeHostKey stores the key that verified the release on the host. Only a specified key replaces an existing one.
+// storeHostKey stores the keys that verifyForHost has selected.
 func (p *provisioner) storeHostKey(ctx context.Context, h *host) error {
-	if p.keyring == nil || p.key == "" && h.facts.releaseKey != "" {
+	if h.keyring == nil {
 		return nil
 	}
-	if _, err := h.shell.run(ctx, storeKeyScript, hostKeyPath, base64.StdEncoding.EncodeToString(p.keyring.Binary)); err != nil {
+	p.printf(h, "storing the release keys %s", h.keyring)
+	if _, err := h.shell.run(ctx, storeKeyScript, hostKeyPath, base64.StdEncoding.EncodeToString(h.keyring.Binary)); err != nil {
 		return fmt.Errorf("store the release key: %w", err)
 	}
 	return nil

@@ -36,6 +36,25 @@ func TestSSHSignedRelease(t *testing.T) {
 	s.Must(`rm "$HOME/.config/muster/contexts/release-key.gpg"`)
 	failsWith(t, s.Run(upgrade+keys+"/stripped"), "the host's /etc/muster/release-key.gpg")
 	s.Must(upgrade + dist)
+
+	// The host has this version, so the releases need no programs.
+	mustRunAtRepoRoot(t, `dir=$1; source integration/nodes/testdata/signing/lib.sh
+		version=$("$top/bin/muster" --version | cut -d' ' -f3)
+		cat ours.secret other.secret >rotated.secret; cat other.secret ours.asc >retired.secret
+		for step in rotated retired; do
+			export SIGNING_KEY=$step.secret
+			"$top/tools/release/sign-keyring" "$version" $step
+			cp "$2/install.sh" $step; touch "$step/muster-$version-linux-amd64.tar.gz"
+			(cd $step; sha256sum install.sh muster-* release-keyring.asc >SHA256SUMS)
+			"$top/tools/release/sign" $step
+		done`, keys, dist)
+	failsWith(t, s.Run(upgrade+keys+"/retired"), "is not signed by the release key")
+	for _, step := range []string{"rotated", "retired"} {
+		s.Must("muster swarm upgrade --from " + keys + "/" + step)
+	}
+	successor := mustRunAtRepoRoot(t, `base64 -w0 "$1/other.gpg"`, keys)
+	s.On(s.Nodes[0], "echo '"+successor+"' | base64 -d | cmp - /etc/muster/release-key.gpg")
+	failsWith(t, s.Run(upgrade+dist), "is not signed by the release key")
 }
 
 func TestSignedRepositories(t *testing.T) {
@@ -44,4 +63,13 @@ func TestSignedRepositories(t *testing.T) {
 	needs.Programs(t, "gpg", "gpg-agent", "gpgv", "apt-ftparchive", "createrepo_c", "rpmsign", "dnf")
 	needs.Runtime(t, "tools/nfpm")
 	mustRunAtRepoRoot(t, `integration/nodes/testdata/signing/repositories.sh "$1"`, t.TempDir())
+}
+
+func TestReleaseKeyRotation(t *testing.T) {
+	t.Parallel()
+	needs.Long(t)
+	needs.Root(t, "the packages' scripts run in a chroot")
+	needs.Programs(t, "gpg", "gpg-agent", "gpgv", "apt-ftparchive", "createrepo_c", "rpmsign", "dnf", "busybox")
+	needs.Runtime(t, "muster", "tools/nfpm")
+	mustRunAtRepoRoot(t, `integration/nodes/testdata/signing/rotation.sh "$1"`, t.TempDir())
 }

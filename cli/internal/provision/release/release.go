@@ -113,7 +113,7 @@ func (r *Release) index(ctx context.Context, locate func(ctx context.Context, na
 	})
 	for name, sum := range parseSums(r.sums) {
 		switch m := programFile().FindStringSubmatch(name); {
-		case m == nil && name != Script:
+		case m == nil && name != Script && name != rotationFile:
 			continue
 		case m == nil:
 		case r.Version != "" && r.Version != m[1]:

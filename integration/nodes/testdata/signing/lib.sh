@@ -22,7 +22,20 @@ new_key() (
   "${gpg[@]}" --export >"$1.revoked"
 )
 
+# extend_key NAME COPY writes COPY.secret, COPY.asc and COPY.gpg, in which the key NAME expires after a year.
+extend_key() (
+  GNUPGHOME=$(mktemp -d)
+  export GNUPGHOME
+  trap 'gpgconf --kill gpg-agent; rm -rf "$GNUPGHOME"' EXIT
+  gpg --batch --quiet --import "$1.secret"
+  gpg --batch --quiet --quick-set-expire "$(gpg --list-keys --with-colons | awk -F: '$1 == "fpr" { print $10 }')" 1y
+  gpg --armor --export-secret-keys >"$2.secret"
+  gpg --armor --export >"$2.asc"
+  gpg --export >"$2.gpg"
+)
+
 # pack VERSION ARCH... runs tools/release/pack on shell scripts in place of the programs, into the directory VERSION.
+# Only "muster system" runs the real program.
 pack() (
   version=$1
   shift
@@ -44,6 +57,7 @@ EOF
   for program in muster{,-init,-builder,-compose,-container,-kube} containerd{,-shim-runc-v2} runc restic; do
     printf '#!/bin/sh\necho muster version %s\n' "$version" >"bin/$program"
   done
+  sed -i "1a [ \"\${1:-}\" != system ] || exec '$top/bin/muster' \"\$@\"" bin/muster
   chmod +x bin/tools/{manual,sbom}
   for arch; do install -D /dev/null ".cache/libseccomp-$arch/libseccomp-dev.version"; done
   SOURCE_DATE_EPOCH=1700000000 tools/release/pack "$version" "../$version" "${@/%/=bin}" >/dev/null

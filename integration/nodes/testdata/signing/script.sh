@@ -30,6 +30,9 @@ done
 refused 'cannot read' sh 1.0.0/install.sh --release-key missing
 refused 'requires a value' sh 1.0.0/install.sh --release-key ''
 refused 'no valid signature' env MUSTER_RELEASE_KEY=other.asc sh 1.0.0/install.sh
+mkdir minimal
+for tool in id uname mktemp rm grep dirname; do ln -s "$(command -v $tool)" minimal; done
+refused 'dnf swap gnupg2-minimal' env PATH="$dir/minimal" /bin/sh 1.0.0/install.sh --release-key ours.asc
 test ! -e root
 
 # Without a key, nothing is verified or stored.
@@ -59,6 +62,11 @@ sh 1.1.0/install.sh
 root/usr/local/bin/muster | grep 1.1.0
 sh 1.0.0/install.sh --zstd
 root/usr/local/bin/muster | grep 1.0.0
+
+# Without -d, the sync of Rust coreutils waits for all file systems.
+printf '#!/bin/sh\ncase " $* " in *" -d "*) ;; *) exit 1 ;; esac\n' >minimal/sync
+chmod +x minimal/sync
+PATH=$dir/minimal:$PATH sh 1.1.0/install.sh
 
 sh unsigned/install.sh --release-key none
 cmp ours.gpg $stored

@@ -9,11 +9,11 @@ import (
 	"github.com/muster/muster/cli/internal/provision"
 )
 
-// newUpdateReleaseKeyCommand returns the command that the install script and the packages run. STORE is the file of the
+// newUpdateKeyCommand returns the command that the install script and the packages run. STORE is the file of the
 // stored key, or "rpm". Each VERSION is one that the release replaces.
-func newUpdateReleaseKeyCommand(env *command.Env) *cobra.Command {
+func newUpdateKeyCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
-		Use:    "update-release-key STORE KEYRING [VERSION...]",
+		Use:    "update-key STORE KEYRING [VERSION...]",
 		Short:  "Update this host's release keys from a release's signed keyring",
 		Hidden: true,
 		Args:   command.MinArgs(2),

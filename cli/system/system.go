@@ -12,6 +12,6 @@ import (
 func New(env *command.Env) *cobra.Command {
 	return command.Group("system", "Inspect and clean up the cluster",
 		NewEventsCommand(env), NewInfoCommand(env), newDiskUsageCommand(env), newPruneCommand(env), newDialStdioCommand(env),
-		newUpdateReleaseKeyCommand(env),
+		newUpdateKeyCommand(env),
 	)
 }

@@ -122,7 +122,7 @@ store_key() {
   mv -f "$stored_key.new" "$stored_key"
   [ -e "$files/lib/muster/release-keyring.asc" ] || return 0
   installed=$("$to/bin/muster" --version 2>/dev/null | cut -d' ' -f3)
-  "$files/bin/muster" system update-release-key "$stored_key" "$files/lib/muster/release-keyring.asc" "$installed" || true
+  "$files/bin/muster" system update-key "$stored_key" "$files/lib/muster/release-keyring.asc" "$installed" || true
 }
 
 # fetch FILE downloads a release file into $work and verifies it.

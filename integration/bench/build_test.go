@@ -45,9 +45,9 @@ func writeBuildContext(b *testing.B) string {
 }
 
 // BenchmarkBuild compares "muster build" with "docker build", which runs Buildx against dockerd. It times a build with
-// an empty cache, and then the same build again. Both builders are already running; BenchmarkUnusedBuilder measures the
-// start of muster's builder. Finally, it makes the node a manager, and counts the audit records and the TCP connections
-// of a build.
+// an empty cache and the first run of its image, and then the same build again. Both builders are already running;
+// BenchmarkUnusedBuilder measures the start of muster's builder. Finally, it makes the node a manager, and counts the
+// audit records and the TCP connections of a build.
 func BenchmarkBuild(b *testing.B) {
 	buildx := needs.Cached(b, "docker-plugins/bin/docker-buildx")
 	h := newHostPair(b)
@@ -58,7 +58,12 @@ func BenchmarkBuild(b *testing.B) {
 	with := func(name string, client dockercli.Client, program string) contender {
 		return contender{name, func(measure stopwatch) {
 			build := func() { client.Run(b, program, "build", "-t", "app", dir) }
-			measure("cold", build)
+			measure("cold-and-run", func() {
+				measure("cold", build)
+				if out := client.Run(b, program, "run", "--rm", "app"); out != "serve()" {
+					b.Fatalf("the image of %s prints %q", name, out)
+				}
+			})
 			measure("cached", build)
 			client.Run(b, program, "image", "rm", "app")
 			client.Run(b, program, "builder", "prune", "--all", "--force")

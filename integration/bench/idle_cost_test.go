@@ -56,8 +56,13 @@ func idleCost(b *testing.B, host *nodes.Node) (seconds, megabytes float64) {
 		proc, _ := procfs.NewProc(p.PID) // a process that has exited counts as zero
 		stat, _ := proc.Stat()
 		status, _ := proc.NewStatus()
-		seconds += stat.CPUTime() + float64(stat.CUTime+stat.CSTime)/100
+		seconds += cpuSeconds(stat)
 		megabytes += float64(status.RssAnon) / 1e6
 	}
 	return seconds, megabytes
+}
+
+// cpuSeconds returns the CPU time of a process and its exited children.
+func cpuSeconds(stat procfs.ProcStat) float64 {
+	return stat.CPUTime() + float64(stat.CUTime+stat.CSTime)/100
 }

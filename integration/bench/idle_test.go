@@ -85,7 +85,12 @@ func footprints(b *testing.B, host *nodes.Node) map[string]footprint {
 				f.wakeups[thread.PID] = status.VoluntaryCtxtSwitches
 			}
 		}
-		all[filepath.Base(strings.Join(p.Args[:min(2, len(p.Args))], " "))] = f
+		all[programOf(p)] = f
 	}
 	return all
+}
+
+// programOf returns the program of a process and its first argument.
+func programOf(p nodes.Process) string {
+	return filepath.Base(strings.Join(p.Args[:min(2, len(p.Args))], " "))
 }

@@ -17,11 +17,7 @@ import (
 // BenchmarkKubeRollout times "kubectl set image" and "kubectl rollout status" for a Deployment with the default
 // strategy, on one muster node and on one Kubernetes node. Both nodes already have the images.
 func BenchmarkKubeRollout(b *testing.B) {
-	images := []pack.Image{pack.Nginx(oldImage), pack.Nginx(newImage)}
-	theirs := startKubernetes(b, images...)
-	c := startMusterWith(b, "muster", nodes.Config{Nodes: 1, Flags: []string{kubectl.Flag}})
-	c.load(b, images...)
-	ours := kubeNode{c, kubectl.New(b, c.Nodes[0]).Config}
+	theirs, ours := startKubeNodes(b, pack.Nginx(oldImage), pack.Nginx(newImage))
 	for _, replicas := range []int{3, 30} {
 		b.Run(fmt.Sprint(replicas, "Replicas"), func(b *testing.B) {
 			compareCold(b, rounds, theirs.rollout(b, replicas), ours.rollout(b, replicas))
@@ -35,30 +31,44 @@ type kubeNode struct {
 	kubeconfig string
 }
 
-// startKubernetes starts a control plane and a kubelet, and loads the images.
-func startKubernetes(b *testing.B, images ...pack.Image) kubeNode {
+// startKubeNodes starts a Kubernetes control plane with a kubelet, and a muster node. Both get the images.
+func startKubeNodes(b *testing.B, images ...pack.Image) (theirs, ours kubeNode) {
 	b.Helper()
-	c := newEngineCluster(b, "kubernetes", nodes.Config{Nodes: 1})
-	return kubeNode{c, peer.Kubernetes(b, c.Nodes[0], "", images...).Config}
+	kubernetes := newEngineCluster(b, "kubernetes", nodes.Config{Nodes: 1})
+	theirs = kubeNode{kubernetes, peer.Kubernetes(b, kubernetes.Nodes[0], "", images...).Config}
+	muster := startMusterWith(b, "muster", nodes.Config{Nodes: 1, Flags: []string{kubectl.Flag}})
+	muster.load(b, images...)
+	return theirs, kubeNode{muster, kubectl.New(b, muster.Nodes[0]).Config}
 }
 
-func (k kubeNode) kubectl(b *testing.B, args ...string) (string, error) {
+// kubectl runs kubectl, which must succeed, and returns its output.
+func (k kubeNode) kubectl(b *testing.B, args ...string) string {
 	b.Helper()
 	host := k.Nodes[0]
 	args = append([]string{"--kubeconfig", k.kubeconfig, "--cache-dir", filepath.Join(host.Dir, "kubectl")}, args...)
-	return host.Output(b.Context(), needs.Cached(b, "kube-clients/bin/kubectl"), args...)
+	out, err := host.Output(b.Context(), needs.Cached(b, "kube-clients/bin/kubectl"), args...)
+	if err != nil {
+		b.Fatal(err)
+	}
+	return out
+}
+
+// awaitNoPods waits until the deleted pods and their containers are gone.
+func (k kubeNode) awaitNoPods(b *testing.B) {
+	b.Helper()
+	awaitTeardown(b, k.Fleet)
+	nodes.Eventually(b, "the pods to be deleted", fleet.Converge, func() error {
+		if left := k.kubectl(b, "get", "pods", "-o", "name"); left != "" {
+			return fmt.Errorf("%s has %s", k.name, left)
+		}
+		return nil
+	})
 }
 
 // rollout returns a contender that creates a Deployment, changes its image and deletes it.
 func (k kubeNode) rollout(b *testing.B, replicas int) contender {
 	b.Helper()
-	run := func(args ...string) string {
-		out, err := k.kubectl(b, args...)
-		if err != nil {
-			b.Fatal(err)
-		}
-		return out
-	}
+	run := func(args ...string) string { return k.kubectl(b, args...) }
 	return contender{k.name, func(measure stopwatch) {
 		run("create", "deployment", "web", "--image", oldImage, "--port", "80", "--replicas", fmt.Sprint(replicas))
 		run("rollout", "status", "deployment/web", "--timeout", "3m")
@@ -71,12 +81,6 @@ func (k kubeNode) rollout(b *testing.B, replicas int) contender {
 			b.Fatalf("%s does not run %d updated pods:\n%s", k.name, replicas, pods)
 		}
 		run("delete", "deployment/web")
-		awaitTeardown(b, k.Fleet)
-		nodes.Eventually(b, "the pods to be deleted", fleet.Converge, func() error {
-			if left := run("get", "pods", "-o", "name"); left != "" {
-				return fmt.Errorf("%s has %s", k.name, left)
-			}
-			return nil
-		})
+		k.awaitNoPods(b)
 	}}
 }

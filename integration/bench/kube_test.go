@@ -27,6 +27,18 @@ const (
 "spec": {"containers": [{"name": "app", "image": "app:1", "ports": [{"containerPort": 80}]}]}}`
 )
 
+// hundredObjects returns a manifest of 25 applications, each with a ConfigMap, a Secret, a Deployment and a Service.
+func hundredObjects(image string) string {
+	var objects strings.Builder
+	for i := range 25 {
+		name := fmt.Sprint("app", i)
+		fmt.Fprintf(&objects, kubeConfigMap+kubeSecret, name, name)
+		fmt.Fprintf(&objects, kubeDeployment, name, 1, image)
+		fmt.Fprintf(&objects, kubeService, name)
+	}
+	return objects.String()
+}
+
 // kubeRounds is the number of timed runs of each side of a comparison.
 const kubeRounds = 7
 
@@ -71,18 +83,12 @@ func BenchmarkKubeAPI(b *testing.B) {
 			k.Must("create", "namespace", fmt.Sprint("round", round))
 		}
 	}
-	var objects strings.Builder
-	for i := range 25 {
-		name := fmt.Sprint("app", i)
-		fmt.Fprintf(&objects, kubeConfigMap+kubeSecret, name, name)
-		fmt.Fprintf(&objects, kubeDeployment, name, 1, "app:1")
-		fmt.Fprintf(&objects, kubeService, name)
-	}
-	compare("apply", func(k *kubectl.Client, round int) { k.Apply(objects.String(), "-n", fmt.Sprint("round", round)) })
+	manifest := hundredObjects("app:1")
+	compare("apply", func(k *kubectl.Client, round int) { k.Apply(manifest, "-n", fmt.Sprint("round", round)) })
 
 	muster.Apply(fmt.Sprintf(kubeDeployment, "many", pods, "app:1"), "-n", "many")
 	for first := 0; first < pods; first += 500 {
-		objects.Reset()
+		var objects strings.Builder
 		for i := range 500 {
 			fmt.Fprintf(&objects, kubePod, first+i)
 		}

@@ -37,6 +37,8 @@ type election interface {
 	IsLeader() bool
 	// Leader returns the elected manager, as seen by this one.
 	Leader() (id, addr string)
+	// Elected is notified when a leader starts a term.
+	Elected() <-chan struct{}
 	// VerifyLeader returns nil if a quorum confirms that this manager is the leader.
 	VerifyLeader(ctx context.Context) error
 	State() *state.State
@@ -119,8 +121,9 @@ func (d *director) remoteLeaderAddr() string {
 	return addr
 }
 
-// leaderPeriod is the interval for checking which manager is the leader, while there is a connection to one.
-const leaderPeriod = 100 * time.Millisecond
+// leaderPeriod is the interval for checking which manager is the leader, until one is known. A leader that has handed
+// over its leadership can complete its last calls before the first check.
+const leaderPeriod = 50 * time.Millisecond
 
 // run aborts calls that were forwarded to a former leader, until ctx is done. A leader that loses power or its
 // network does not close its connections, so the callers would hang. After the abort, the callers retry, and the new
@@ -130,11 +133,13 @@ func (d *director) run(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-d.leader.opened:
+		case <-d.leader.opened: // the leader may have changed since its address was looked up
+		case <-d.election.Elected():
 		}
-		for open := true; open && wait.Sleep(ctx, leaderPeriod); {
+		for wait.Sleep(ctx, leaderPeriod) {
 			if addr := d.remoteLeaderAddr(); addr != "" || d.election.IsLeader() {
-				open = d.leader.closeUnless(addr)
+				d.leader.closeUnless(addr)
+				break
 			}
 		}
 	}
@@ -161,19 +166,18 @@ func (l *leaderConn) to(addr string) (*grpc.ClientConn, error) {
 	return conn, err
 }
 
-// closeUnless closes the connection, unless its target is addr. It reports whether a connection remains.
-func (l *leaderConn) closeUnless(addr string) (open bool) {
+// closeUnless closes the connection, unless its target is addr.
+func (l *leaderConn) closeUnless(addr string) {
 	l.mu.Lock()
 	old := l.conn
 	if old == nil || l.addr == addr {
 		l.mu.Unlock()
-		return old != nil
+		return
 	}
 	l.conn, l.addr = nil, ""
 	l.mu.Unlock()
 	// Close in the background, because closing may take seconds if the former leader is gone.
 	go old.Close()
-	return false
 }
 
 // swap returns the connection to addr, and the connection that it replaced.

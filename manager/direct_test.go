@@ -25,7 +25,11 @@ type fakeElection struct {
 	isLeader bool
 	id, addr string
 	deposed  error // the result of VerifyLeader
+	elected  wait.Signal
+	lookups  int // calls of Leader
 }
+
+func (v *fakeElection) Elected() <-chan struct{} { return v.elected }
 
 func (v *fakeElection) VerifyLeader(context.Context) error { return v.deposed }
 
@@ -42,6 +46,7 @@ func (v *fakeElection) IsLeader() bool {
 func (v *fakeElection) Leader() (id, addr string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+	v.lookups++
 	return v.id, v.addr
 }
 
@@ -52,6 +57,7 @@ func (v *fakeElection) setLeader(id string, isLeader bool) {
 	v.id, v.addr, v.isLeader = id, "", isLeader
 	if id != "" {
 		v.addr = id + ":2377"
+		v.elected.Notify()
 	}
 }
 
@@ -69,7 +75,7 @@ func newTestDirector(t *testing.T) (*director, *fakeElection) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := new(fakeElection)
+	v := &fakeElection{elected: wait.NewSignal()}
 	return &director{election: v, inside: inside, leader: leaderConn{dial: dial, opened: wait.NewSignal()}}, v
 }
 
@@ -188,6 +194,24 @@ func TestCallsToFormerLeaderAreAborted(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestIdleFollowerDoesNotPollForTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, v := newTestDirector(t)
+		v.setLeader("m2", false)
+		if _, err := d.direct(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := d.run(ctx); err != nil {
+			t.Fatal(err)
+		}
+		if v.lookups > 3 {
+			t.Errorf("the leader was looked up %d times in a minute without an election", v.lookups)
+		}
+	})
 }
 
 func TestDeposedLeaderServesNoCalls(t *testing.T) {

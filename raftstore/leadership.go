@@ -80,6 +80,10 @@ func (s *Store) Leader() (id, addr string) {
 	return string(i), string(a)
 }
 
+// Elected notifies its single reader that a leader has started a term. Leader may report that leader only a moment
+// later.
+func (s *Store) Elected() <-chan struct{} { return s.observedTransport.elected }
+
 // watchLeadership starts and ends leadership terms until ctx is done or raft becomes unusable.
 func (s *Store) watchLeadership(ctx context.Context) (err error) {
 	defer close(s.leadership.terms)
@@ -130,6 +134,7 @@ func (s *Store) begin(ctx context.Context) (end func(), err error) {
 	default:
 	}
 	s.leadership.set(raftTerm)
+	s.observedTransport.elected.Notify()
 	s.leadership.terms <- term
 	return func() {
 		cancel()

@@ -24,6 +24,28 @@ func (b *bubble) transferTo(m *member) {
 	leader(b, []*member{m})
 }
 
+func TestEveryMemberIsNotifiedOfANewLeaderOnce(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		notified := func() (n int) {
+			time.Sleep(5 * time.Second)
+			for _, m := range b.members {
+				select {
+				case <-m.Elected():
+					n++
+				default:
+				}
+			}
+			return n
+		}
+		b.transferTo(b.members[0])
+		notified()
+		b.transferTo(b.members[1])
+		if first, later := notified(), notified(); first != 3 || later != 0 {
+			b.Errorf("%d members were notified after the election and %d later, want 3 and 0", first, later)
+		}
+	})
+}
+
 // TestShutdownWhileLeaderCannotCommit checks that a leader can shut down while it waits for its first
 // commit. A follower with a full disk still votes and responds to heartbeats, so the leader keeps
 // leadership and would wait forever.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/raftstore/transport"
 )
 
@@ -41,6 +42,8 @@ type observedTransport struct {
 	// stall suppresses a leader's messages while its disk hangs, so that the others elect a new leader.
 	stall *stall
 	quiet *quiescence
+	// elected is notified when this member, or the sender of a heartbeat, starts a term as the leader.
+	elected wait.Signal
 
 	mu       sync.Mutex
 	contacts map[raft.ServerID]contact
@@ -61,7 +64,7 @@ type leader struct {
 }
 
 func newObservedTransport(c Config, rc *raft.Config) *observedTransport {
-	l := &observedTransport{Transport: c.Transport, contacts: make(map[raft.ServerID]contact)}
+	l := &observedTransport{Transport: c.Transport, contacts: make(map[raft.ServerID]contact), elected: wait.NewSignal()}
 	if l.Transport == nil {
 		l.Transport = transport.ByID{NetworkTransport: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream:  c.Stream,
@@ -204,6 +207,7 @@ func (l *observedTransport) follow(next leader) {
 	defer l.mu.Unlock()
 	if next.term > l.leader.term {
 		l.leader = next
+		l.elected.Notify()
 	}
 }
 

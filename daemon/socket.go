@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // socketCheckPeriod is how often the daemon checks that its socket still exists.
@@ -97,7 +99,7 @@ func (s *socket) keep(ctx context.Context, others ...*socket) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(socketCheckPeriod - time.Duration(time.Now().Nanosecond())): // shares the wake-up of the node's checks
+		case <-time.After(wait.UntilTick(socketCheckPeriod)):
 		}
 		if err := s.check(); errdefs.IsFailedPrecondition(err) {
 			return err

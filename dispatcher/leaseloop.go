@@ -23,7 +23,7 @@ func (t *term) leaseLoop(ctx context.Context) error {
 			warned = now
 			t.log.WarnContext(ctx, "the leader is overloaded, is partitioned or was suspended: no node is declared down until it recovers", "stall", stall.Round(time.Millisecond))
 		}
-		delay := lease.TickPeriod
+		delay := wait.UntilTick(lease.TickPeriod)
 		if next, err := t.expire(ctx, now); err != nil {
 			t.log.WarnContext(ctx, "failed to mark nodes down, will retry", "in", delay, "err", err)
 		} else {

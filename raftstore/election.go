@@ -28,7 +28,7 @@ func (e electionTimer) run(ctx context.Context) {
 		if err := e.adapt(&backoff); err != nil {
 			e.store.log.WarnContext(ctx, "failed to change the election timeout", "err", err)
 		}
-		if delay = min(e.remaining(), electionPoll); delay > 0 {
+		if delay = min(e.remaining(), wait.UntilTick(electionPoll)); delay > 0 {
 			continue
 		}
 		if err := e.expire(); err != nil {

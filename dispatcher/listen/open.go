@@ -5,6 +5,8 @@ import (
 	"crypto/tls"
 	"sync"
 	"time"
+
+	"github.com/muster/muster/internal/wait"
 )
 
 // watchPeriod is how often open connections are checked. A node that fails a check keeps its connection for one more
@@ -44,6 +46,7 @@ func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 // callback named verify, and closes the connection within two periods if the callback returns an error. Calls in
 // progress therefore end when the peer loses the right to connect.
 func (l *Listener) Watch(ctx context.Context, verify func(tls.ConnectionState) error) error {
+	wait.Sleep(ctx, wait.UntilTick(watchPeriod))
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
 	for {

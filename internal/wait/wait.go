@@ -21,6 +21,13 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// UntilTick returns the time until the wall clock next reaches a multiple of period. Loops that sleep for it share
+// their wake-ups. Waking an idle process costs more than most periodic checks.
+func UntilTick(period time.Duration) time.Duration {
+	now := time.Now()
+	return now.Truncate(period).Add(period).Sub(now)
+}
+
 // Signal wakes a goroutine that receives from it. Create it with NewSignal.
 type Signal chan struct{}
 

@@ -12,6 +12,22 @@ import (
 	"github.com/muster/muster/internal/wait"
 )
 
+func TestUntilTick(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // the clock starts on a whole second
+		for _, c := range []struct{ sleep, period, want time.Duration }{
+			{0, time.Second, time.Second},
+			{300 * time.Millisecond, time.Second, 700 * time.Millisecond},
+			{0, 250 * time.Millisecond, 200 * time.Millisecond},
+			{200 * time.Millisecond, 250 * time.Millisecond, 250 * time.Millisecond},
+		} {
+			wait.Sleep(t.Context(), c.sleep)
+			if got := wait.UntilTick(c.period); got != c.want {
+				t.Errorf("at %v, UntilTick(%v) = %v, want %v", time.Now(), c.period, got, c.want)
+			}
+		}
+	})
+}
+
 func TestSleep(t *testing.T) {
 	for name, c := range map[string]struct {
 		d, timeout, elapsed time.Duration

@@ -26,7 +26,7 @@ const removalTime = 2 * time.Second
 // whose sockets are gone, because that child is unreachable.
 func (c *Child) monitor(ctx context.Context, p *process) error {
 	for {
-		pollCtx, cancel := context.WithTimeout(ctx, runDirCheckPeriod-time.Duration(time.Now().Nanosecond()))
+		pollCtx, cancel := context.WithTimeout(ctx, wait.UntilTick(runDirCheckPeriod))
 		err := p.wait(pollCtx)
 		over := pollCtx.Err() != nil
 		cancel()

@@ -135,14 +135,21 @@ type addressWatch struct {
 // check moves the node if necessary and returns the delay until the next check.
 func (w *addressWatch) check(ctx context.Context) time.Duration {
 	m, before := w.node.member.Load(), w.seen
-	if m != nil && originalResponds(ctx, w.node, m.settings, m.holder.Current()) {
-		w.seen = netip.Addr{}
+	w.seen = netip.Addr{}
+	if m == nil {
+		return addressPeriod
+	}
+	h, err := w.node.cfg.Network.Host()
+	if err != nil || !h.Lost(m.settings) {
+		return addressPeriod
+	}
+	if originalResponds(ctx, w.node, m.settings, m.holder.Current()) {
 		if !haltCopy(ctx, m) {
 			return moveRetry
 		}
 		return addressPeriod
 	}
-	if w.seen = w.successor(m); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
+	if w.seen, _ = h.Successor(m.settings); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
 		return addressPeriod
 	}
 	to := netip.AddrPortFrom(w.seen, m.settings.Advertise.Port())
@@ -151,19 +158,6 @@ func (w *addressWatch) check(ctx context.Context) time.Duration {
 		return moveRetry
 	}
 	return addressPeriod
-}
-
-// successor returns the address that the member should move to, if any. m may be nil.
-func (w *addressWatch) successor(m *member) (none netip.Addr) {
-	if m == nil {
-		return none
-	}
-	h, err := w.node.cfg.Network.Host()
-	next, ok := h.Successor(m.settings)
-	if err != nil || !ok {
-		return none
-	}
-	return next
 }
 
 // canAnnounce reports whether there is a leader to notify of a move. On a worker, it always returns true. Without a

@@ -23,11 +23,16 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 	return total, err
 }
 
-// sweepFlows periodically deletes the remaining stale conntrack entries. Each change deletes the entries that it makes
-// stale. However, a packet that was in flight during the change may then create another stale entry.
+// sweepFlows deletes the remaining stale conntrack entries, one resync interval after a change. Each change deletes the
+// entries that it makes stale. However, a packet that was in flight during the change may then create another one.
 func sweepFlows(ctx context.Context, p *Plane) {
 	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.ExcludedNetworks()) }
 	for delay := p.cfg.Resync; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-p.unswept:
+		}
 		if !wait.Sleep(ctx, delay) {
 			return
 		}
@@ -41,6 +46,7 @@ func sweepFlows(ctx context.Context, p *Plane) {
 		})
 		if err != nil && ctx.Err() == nil {
 			p.log.WarnContext(ctx, "stale conntrack entries may remain", "err", err)
+			p.unswept.Notify()
 		}
 	}
 }

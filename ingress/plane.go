@@ -65,6 +65,7 @@ type Plane struct {
 	cfg     Config
 	log     *slog.Logger
 	changed wait.Signal // holds one token if want changed
+	unswept wait.Signal // holds one token if the kernel may have changed since sweepFlows last started to wait
 	watcher *watch.Watcher
 	// encryption manages the device that carries encrypted frames.
 	encryption *wireguard.Link
@@ -117,7 +118,7 @@ func New(cfg Config) *Plane {
 		cfg.Log = slog.Default()
 	}
 	p := &Plane{
-		cfg: cfg, log: cfg.Log, changed: wait.NewSignal(), ready: make(chan struct{}),
+		cfg: cfg, log: cfg.Log, changed: wait.NewSignal(), unswept: wait.NewSignal(), ready: make(chan struct{}),
 		applying: semaphore.NewWeighted(1), nextSet: make(chan struct{}),
 		tasks: tasknet.NewRegistry(),
 	}

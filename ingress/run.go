@@ -144,6 +144,7 @@ func (p *Plane) apply(ctx context.Context, full bool) error {
 	defer p.syncs.Since(time.Now())
 	attachErr, err := p.applyWant(ctx, w, full)
 	p.failure.Store(&err)
+	p.unswept.Notify()
 	return errors.Join(err, attachErr)
 }
 

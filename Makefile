@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .DELETE_ON_ERROR:
 
 # The build uses git only for the version string, so a source tarball builds too, even inside another repository.
-# Binaries, linters and tests use the same flags, so each package is compiled once. DWARF tables are omitted because
+# Binaries, linters and tests use the same flags, so each module compiles a package once. DWARF tables are omitted because
 # the linker would drop them.
 export GOFLAGS := -buildvcs=false -trimpath -gcflags=all=-dwarf=false
 export CGO_ENABLED := 0
@@ -20,6 +20,8 @@ UNITDIR ?= /etc/systemd/system
 BIN := bin
 TOOLS := bin/tools
 RUNTIME := $(BIN)/containerd $(BIN)/containerd-shim-runc-v2 $(BIN)/runc $(BIN)/muster-init
+# The programs of a cluster that needs no helper program.
+CORE := $(BIN)/muster $(RUNTIME)
 # The helper programs. The client runs CLIENT_HELPERS and muster-kube, and the daemon runs the others.
 HELPERS := $(patsubst cmd/helpers/%,$(BIN)/%,$(wildcard cmd/helpers/muster-*)) $(BIN)/muster-kube $(BIN)/restic
 CLIENT_HELPERS := ./muster-container ./muster-compose
@@ -40,7 +42,7 @@ help: ## List the targets.
 # --- Build -----------------------------------------------------------------------------------------------------------
 
 .PHONY: build
-build: $(BIN)/muster $(RUNTIME) helpers $(BIN)/restic ## Build muster, its helper programs and the container runtime it manages into bin/.
+build: $(CORE) helpers $(BIN)/restic ## Build muster, its helper programs and the container runtime it manages into bin/.
 
 # Go's build cache decides whether the binary is up to date, so the recipe always runs.
 .PHONY: $(BIN)/muster
@@ -135,6 +137,10 @@ ACTIONLINT := $(TOOLS)/actionlint-$(ACTIONLINT_VERSION)/actionlint
 $(ACTIONLINT):
 	GOBIN=$(abspath $(@D)) go install github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
 
+GOTESTSUM_VERSION := v1.13.0
+$(TOOLS)/gotestsum:
+	GOBIN=$(abspath $(@D)) go install -ldflags '-s -w' gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
+
 .PHONY: proto
 proto: $(TOOLS)/buf $(TOOLS)/gofumpt ## Generate the Go code of proto/.
 	cd proto && $(CURDIR)/$(TOOLS)/buf format -w && $(CURDIR)/$(TOOLS)/buf generate
@@ -180,10 +186,26 @@ figures: ## Print the sizes of files, functions, types and packages, and the sha
 
 # A test's name and package determine which target runs it; see "Test classes" in CONTRIBUTING.md.
 PACKAGES := $(CURDIR)/tools/test-packages
-GO_TEST := go test -vet=off $(QUICK_TEST)
+IN_PROCESS := ./integration ./integration/dashboard ./integration/faults
 
+# If TEST_RESULTS names a directory, each run of "go test" leaves its events there, as JSON.
+ifdef TEST_RESULTS
+RUN_TESTS := $(CURDIR)/tools/test-recorded
+else
+RUN_TESTS := go test
+endif
+GO_TEST := $(RUN_TESTS) -vet=off $(QUICK_TEST)
+
+# The real nodes mostly wait, so the unit tests are compiled meanwhile. CI sets TEST_SHARDS to 1.
+TEST_SHARDS ?= 8
 .PHONY: test
-test: unit main-scenarios ## Run the unit tests and the main scenarios on real nodes. Needs root.
+test: setup $(CORE) ## Run the main scenarios on real nodes, the unit tests, and an eighth of the in-process scenarios. Needs root.
+	@$(MAKE) --no-print-directory --jobs 2 main-scenarios unit-compile
+	@$(MAKE) --no-print-directory unit SHARDS=$(TEST_SHARDS)
+
+.PHONY: slowest-tests
+slowest-tests: $(TOOLS)/gotestsum ## List the 25 slowest tests of the runs that TEST_RESULTS recorded.
+	@cat $(TEST_RESULTS)/*.json | $(TOOLS)/gotestsum tool slowest --num 25
 
 .PHONY: check check-inputs check-untimed check-timed
 check: check-inputs check-untimed check-timed ## Run the static checks, the race detector, the other scenarios, a short soak and the Debian guest. Needs root.
@@ -196,14 +218,29 @@ check-inputs: setup-tests build $(PACKERS)
 check-untimed: SHARDS := 8
 check-untimed: race-compile race-cluster proto-check compat lint
 
-check-timed: short-soak test-vm-short other-scenarios race-packages bulk
+check-timed: unit-scenarios short-soak test-vm-short other-scenarios race-packages bulk
 
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 # CI sets UNIT_CLASS to portable, because host-packages runs all tests of the other packages.
 UNIT_CLASS ?= unit
-.PHONY: unit
-unit: ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | xargs -r $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS))
+# The scenarios of the in-process cluster can be limited to one of SHARDS shards.
+SHARDS ?= 1
+UNIT_TEST = $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS)
+
+.PHONY: unit unit-compile unit-packages unit-scenarios
+unit: unit-compile ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
+	@$(MAKE) --no-print-directory --jobs 2 unit-scenarios unit-packages
+
+# This fills Go's build cache, so that concurrent runs of "go test" do not compile the same packages.
+unit-compile:
+	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | xargs -r nice -n 19 go list -test -export $(QUICK_TOOLS) >/dev/null)
+
+unit-packages:
+	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS)) | xargs -r $(UNIT_TEST))
+
+unit-scenarios:
+	@echo "go test $(IN_PROCESS), one of $(SHARDS) shards"
+	@tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(UNIT_TEST) -run "$$tests" $(IN_PROCESS)
 
 # Go's test cache cannot detect a change of the kernel or of a program.
 .PHONY: host-packages
@@ -245,8 +282,6 @@ WITH_RACE := env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUST
 race: race-cluster race-packages ## Run the unit tests of concurrent code with the race detector, in random order.
 
 # "make unit" runs all scenarios of the in-process cluster, so CI and "make check" repeat only one of SHARDS shards.
-SHARDS ?= 1
-IN_PROCESS := ./integration ./integration/dashboard ./integration/faults
 race-cluster:
 	tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(WITH_RACE) -run "$$tests" $(IN_PROCESS)
 
@@ -263,14 +298,14 @@ bulk: setup-tests $(RUNTIME) ## Run the largest and the seeded unit tests withou
 	$(call in_each_module,$(PACKAGES) bulk | xargs -r $(GO_TEST) -count=1 -timeout 20m -run '^Test(Bulk|Seeded)')
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
-ON_REAL_NODES := go test -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 60m
+ON_REAL_NODES := $(RUN_TESTS) -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 60m
 STORIES := ./integration/nodes/stories
 
 .PHONY: root-test
 root-test: main-scenarios other-scenarios short-soak ## Run all tests on real nodes. Needs root.
 
 .PHONY: main-scenarios other-scenarios short-soak short-fence
-main-scenarios: setup build
+main-scenarios: setup $(CORE)
 	$(ON_REAL_NODES) -run '^TestSmoke' $(STORIES)
 
 other-scenarios: setup-tests build $(PACKERS) $(TOOLS)/testcontainers $(TOOLS)/controller
@@ -463,7 +498,7 @@ bench-scale: setup build ## Measure clusters of up to 5,000 simulated nodes and 
 
 .PHONY: bench-peers
 bench-peers: setup-bench build ## Run the same work on muster and on Docker Swarm, Kubernetes or release 0.4.0, and print the ratios.
-	go test -vet=off -run '^$$' -bench '^Benchmark(Swarm|CheckedUpdate|KubeRollout|DeployBuild)$$' -benchtime 1x -timeout 60m -v ./integration/bench
+	go test -vet=off -run '^$$' -bench '^Benchmark(Swarm|CheckedUpdate|IdleCluster|KubeRollout|KubeApply|DeployBuild)$$' -benchtime 1x -timeout 60m -v ./integration/bench
 
 # The demo does not use the helper programs, which take minutes to compile. A second job keeps the CPU busy during
 # downloads and links. containerd comes after runc, so that it finds the libraries that it shares with muster compiled.

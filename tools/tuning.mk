@@ -2,7 +2,7 @@
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
 $(BIN)/muster $(RUNTIME) $(BIN)/restic $(TOOLS)/nfpm $(TOOLS)/testcontainers $(TOOLS)/controller helpers clients: export GOGC ?= 400
-proto-check compat lint unit host-packages race-cluster race-packages race-compile bulk fault-schedules fuzz: export GOGC ?= 400
+proto-check compat lint unit unit-compile unit-packages unit-scenarios host-packages race-cluster race-packages race-compile bulk fault-schedules fuzz: export GOGC ?= 400
 unit-arm64-%: export GOGC ?= 400
 
 # A tool takes longer to compile than to run, and compiling without inlining is a quarter faster.
@@ -10,7 +10,8 @@ QUICK_BUILD := -gcflags='github.com/...=-dwarf=false -l' -ldflags '-s -w'
 
 # Hundreds of test binaries are linked. The linker is a quarter faster if it collects garbage only above 1 GiB. The
 # setting also applies to the compiler, but not to the tests. One extra job uses the CPU while a test waits.
-QUICK_TEST := -ldflags '-s -w' -toolexec 'env GOGC=off GOMEMLIMIT=1GiB' -p $$(($$(nproc) + 1))
+QUICK_TOOLS := -toolexec 'env GOGC=off GOMEMLIMIT=1GiB'
+QUICK_TEST := -ldflags '-s -w' $(QUICK_TOOLS) -p $$(($$(nproc) + 1))
 
 # The race detector also enables pointer checks, which only muster's own code needs. Cryptographic primitives share no
 # memory, and instrumenting their arithmetic would make every TLS handshake several times slower. The tests take longer

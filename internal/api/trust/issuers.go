@@ -39,8 +39,6 @@ func customerClaims(issuer string) []string {
 		return []string{"terraform_workspace_id", "terraform_organization_id"}
 	case "scalr.io":
 		return []string{"scalr_workspace_id", "scalr_environment_id", "scalr_account_id"}
-	case "login.app.env0.com":
-		return []string{"projectId", "organizationId"}
 	case "api.pulumi.com":
 		return []string{"sub", "org"}
 	case "oidc.vercel.com":
@@ -49,12 +47,7 @@ func customerClaims(issuer string) []string {
 		return []string{"app_id", "org_id"}
 	case "oidc.modal.com":
 		return []string{"app_id", "workspace_id"}
-	case "app.devin.ai":
-		return []string{"sub", "org_id"}
-	case "api.cursor.com", "api2.cursor.sh":
-		return []string{"sub", "team_id"}
-	case "accounts.google.com", "cognito-identity.amazonaws.com", "federation.namespaceapis.com", "issuer.enforce.dev",
-		"proidc.upbound.io", "studio.datachain.ai", "tokens.cloud.shisho.dev", "app.warp.dev":
+	case "accounts.google.com":
 		return []string{"sub"}
 	}
 	return nil
@@ -89,12 +82,11 @@ func isCommon(claim string) bool {
 		"build_tag", "sha", "environment", "environment_protected", "deployment_tier", "event_name", "pipeline_source", "workflow",
 		"runner_environment", "repository_visibility", "project_visibility", "run_attempt", "run_number", "email_verified",
 		"job_workflow_ref", "job_workflow_sha", "job_source", "runner_id", "environment_action", "user_access_level",
-		"oidc.circleci.com/vcs-ref", "oidc.circleci.com/ssh-rerun",
+		"oidc.circleci.com/vcs-ref", "oidc.circleci.com/ssh-rerun", "scalr_run_phase",
 	}, claim)
 }
 
-// checkCustomer rejects a trust for a shared issuer that does not identify the customer. Such a trust can be stored, if
-// it was added before its issuer was known to be shared. It is then disabled, and so are its logins.
+// checkCustomer rejects a trust for a shared issuer that lacks a claim of [customerClaims].
 func checkCustomer(t *clusterpb.Trust) error {
 	required := customerClaims(t.GetIssuer())
 	if required == nil || slices.ContainsFunc(required, func(name string) bool { return t.GetClaims()[name] != "" }) {
@@ -103,12 +95,28 @@ func checkCustomer(t *clusterpb.Trust) error {
 	return errtext.Invalidf("all customers of %s share this issuer, so the trust needs the claim %s", hostOf(t.GetIssuer()), strings.Join(required, " or "))
 }
 
-// Warning explains why a stored trust is disabled, or returns "" if it works.
+// isDisabled reports whether a trust would admit every customer of a shared issuer. Such a trust can be stored, if it
+// was added before its issuer was known to be shared. Its logins end too.
+func isDisabled(t *clusterpb.Trust) bool {
+	return customerClaims(t.GetIssuer()) != nil && hasOnlyCommonClaims(t)
+}
+
+func hasOnlyCommonClaims(t *clusterpb.Trust) bool {
+	names := claimOrder(t)
+	return len(names) == 0 || isCommon(names[0])
+}
+
+// Warning explains why a stored trust is disabled or doubtful, or returns "".
 func Warning(t *clusterpb.Trust) string {
-	if err := checkCustomer(t); err != nil {
-		return "the trust is disabled: " + errtext.Line(err) + `; an admin can replace it with "muster user trust rm" and "add"`
+	err := checkCustomer(t)
+	if err == nil {
+		return ""
 	}
-	return ""
+	verdict := "works, but may admit other customers"
+	if isDisabled(t) {
+		verdict = "is disabled"
+	}
+	return "the trust " + verdict + ": " + errtext.Line(err) + `; an admin can replace it with "muster user trust rm" and "add"`
 }
 
 // checkSelective rejects a trust that would admit every project of its issuer.
@@ -119,7 +127,7 @@ func checkSelective(t *clusterpb.Trust) error {
 	if err := checkCustomer(t); err != nil {
 		return err
 	}
-	if names := claimOrder(t); len(names) == 0 || isCommon(names[0]) {
+	if hasOnlyCommonClaims(t) {
 		return errtext.Invalidf("the trust would admit every project of its issuer: add a claim that identifies yours, such as project_id, repository_id or sub")
 	}
 	return nil

@@ -67,8 +67,8 @@ func CheckLogin(u *clusterpb.User, credentialID string, now time.Time) error {
 	if i < 0 {
 		return nil
 	}
-	if warning := Warning(u.GetTrusts()[i]); warning != "" {
-		return rejectf("the login of user %s has ended, because %s", u.GetName(), warning)
+	if t := u.GetTrusts()[i]; isDisabled(t) {
+		return rejectf("the login of user %s has ended, because %s", u.GetName(), Warning(t))
 	}
 	if access.Expired(login, now) {
 		return rejectf("the login of user %s expired on %s: log in with a new ID token, or have an admin raise the --ttl of trust %s",

@@ -36,7 +36,7 @@ func (t Token) Match(candidates []Candidate, user string) (Candidate, error) {
 	for _, c := range candidates {
 		switch _, failed := t.compare(c.Trust); {
 		case failed != "" || !c.isFor(user):
-		case Warning(c.Trust) != "":
+		case isDisabled(c.Trust):
 			disabled = Warning(c.Trust)
 		default:
 			matches = append(matches, c)

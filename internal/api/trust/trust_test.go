@@ -67,7 +67,6 @@ func TestAddRejectsBroadTrusts(t *testing.T) {
 		{"https://identity.depot.dev", "actor=a", "org_id"},
 		{"https://token.builds.bitrise.io", "repository_slug=shop", "app_slug"},
 		{"https://scalr.io", "scalr_run_phase=apply", "scalr_account_id"},
-		{"https://login.app.env0.com/", "projectName=shop", "organizationId"},
 		{"https://api.pulumi.com/oidc", "env=prod", "sub or org"},
 		{"https://oidc.deno.com", "app_slug=shop", "app_id or org_id"},
 		{"https://oidc.modal.com", "app_name=shop", "workspace_id"},
@@ -137,6 +136,28 @@ func TestStoredTrustWithoutACustomerAdmitsNobody(t *testing.T) {
 		match, err := token.Match(candidates, "")
 		if got := match.User.GetName() + fmt.Sprint(err); !strings.Contains(got, want) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+// An upgrade must not stop a pipeline whose trust selects one customer in another way than a new trust must.
+func TestStoredTrustWithAnotherSelectiveClaimKeepsWorking(t *testing.T) {
+	for _, test := range []struct{ issuer, claim string }{
+		{circleCI, "sub"}, {circleCI, "oidc.circleci.com/vcs-origin"}, {"https://identity.depot.dev", "repository"},
+	} {
+		stored, now := newTrust(test.issuer, "ref=main "+test.claim+"=acme"), time.Now()
+		token := newToken(t, now, `"ref":"main","`+test.claim+`":"acme"`)
+		match, err := token.Match([]Candidate{{&clusterpb.User{Name: "ci", Trusts: []*clusterpb.Trust{stored}}, stored}}, "")
+		if err != nil {
+			t.Fatalf("%v: %v", test, err)
+		}
+		id := userkey.NewToken().ID()
+		u, err := token.Login(match, id, now)
+		if err != nil || CheckLogin(u, id, now) != nil {
+			t.Errorf("%v: %v, then %v", test, err, CheckLogin(u, id, now))
+		}
+		if warning := Warning(stored); !strings.HasPrefix(warning, "the trust works, but may admit other customers") {
+			t.Errorf("%v: warning %q", test, warning)
 		}
 	}
 }

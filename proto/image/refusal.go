@@ -70,10 +70,10 @@ func (r *Refusal) diagnose() (problem, remedy string, kind error) {
 	case r.Unauthorized || errdefs.IsUnauthorized(r.Err) || errdefs.IsPermissionDenied(r.Err):
 		// Registries do not reveal to unauthenticated clients whether an image exists.
 		return "does not have it or requires a login",
-			"check the name, log in (services also need --with-registry-auth)", errdefs.ErrPermissionDenied
+			"check the name, log in with the CLI (for a service, also deploy with its flag --with-registry-auth)", errdefs.ErrPermissionDenied
 	case r.StatusCode == http.StatusUnauthorized || r.StatusCode == http.StatusForbidden:
 		return fmt.Sprintf("rejected the credentials (%d %s)", r.StatusCode, http.StatusText(r.StatusCode)),
-			"log in again (services also need --with-registry-auth)", errdefs.ErrPermissionDenied
+			"log in again with the CLI (for a service, also deploy with its flag --with-registry-auth)", errdefs.ErrPermissionDenied
 	case r.StatusCode == http.StatusTooManyRequests:
 		return "applied its rate limit (429 Too Many Requests)",
 			r.tryAgain() + ", log in to raise the limit (services need --with-registry-auth), use a mirror", errdefs.ErrUnavailable

@@ -25,15 +25,15 @@ func TestRefusal(t *testing.T) {
 		},
 		"login required": {
 			image.Refusal{Err: errors.New("pull access denied: authorization failed"), Unauthorized: true},
-			"does not have it or requires a login; check the name, log in (services also need --with-registry-auth)", errdefs.IsPermissionDenied,
+			"does not have it or requires a login; check the name, log in with the CLI (for a service, also deploy with its flag --with-registry-auth)", errdefs.IsPermissionDenied,
 		},
 		"unauthenticated error kind": {
 			image.Refusal{Err: errdefs.ErrUnauthenticated},
-			"does not have it or requires a login; check the name, log in (services also need --with-registry-auth)", errdefs.IsPermissionDenied,
+			"does not have it or requires a login; check the name, log in with the CLI (for a service, also deploy with its flag --with-registry-auth)", errdefs.IsPermissionDenied,
 		},
 		"credentials rejected": {
 			image.Refusal{Err: status, StatusCode: 403},
-			"rejected the credentials (403 Forbidden); log in again (services also need --with-registry-auth)", errdefs.IsPermissionDenied,
+			"rejected the credentials (403 Forbidden); log in again with the CLI (for a service, also deploy with its flag --with-registry-auth)", errdefs.IsPermissionDenied,
 		},
 		"registry server error": {
 			image.Refusal{Err: errors.New("unexpected status: 502 Bad Gateway"), StatusCode: 502},

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -192,8 +191,7 @@ func Message(err error) string {
 	if errdefs.IsDeadlineExceeded(err) {
 		return "the cluster did not respond in time; its managers may have no quorum"
 	}
-	return strings.ReplaceAll(errtext.Line(err), "(services also need --with-registry-auth)",
-		`with "muster login", and pass --with-registry-auth to "muster stack deploy" or "muster service update" (the dashboard has no registry logins)`)
+	return errtext.Line(err)
 }
 
 // TimedOut reports whether the page's request to the cluster timed out.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/internal/finding/overlay"
 	"github.com/muster/muster/manager/founding"
@@ -22,6 +24,10 @@ func (n *Node) bootstrap(ctx context.Context, r *nodepb.InitClusterRequest) (*no
 	}
 	if err := n.checkNotMember(); err != nil {
 		return nil, err
+	}
+	if r.GetForceNewCluster() && n.cfg.hasManagerState() {
+		return nil, fmt.Errorf("%s contains manager state that the daemon has not loaded: keep a copy, "+
+			"restart the daemon with the manager's entire state directory, and repeat the command: %w", n.cfg.raftDir(), errdefs.ErrFailedPrecondition)
 	}
 	h, err := n.cfg.Network.Host()
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/daemon/address"
+	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 // TestLostIdentity resumes without the node's identity file.
@@ -31,6 +32,21 @@ func TestLostIdentity(t *testing.T) {
 	}
 	if _, err := os.Stat(raft); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the raft state of an incomplete bootstrap was not removed: %v", err)
+	}
+}
+
+// TestForcedInitKeepsUnloadedState requests a recovery after a manager's directory was copied under a running daemon.
+func TestForcedInitKeepsUnloadedState(t *testing.T) {
+	n := New(Config{Network: struct{ Network }{}, StateDir: t.TempDir(), Log: slog.New(slog.DiscardHandler)})
+	raft := filepath.Join(n.cfg.raftDir(), "raft.db")
+	if err := errors.Join(n.resume(t.Context()), os.Mkdir(n.cfg.raftDir(), 0o700), os.WriteFile(raft, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.bootstrap(t.Context(), &nodepb.InitClusterRequest{ForceNewCluster: true}); !errdefs.IsFailedPrecondition(err) {
+		t.Errorf("forced init = %v, want a rejection", err)
+	}
+	if _, err := os.Stat(raft); err != nil {
+		t.Errorf("the state: %v", err)
 	}
 }
 

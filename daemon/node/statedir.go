@@ -75,6 +75,13 @@ func (c *Config) checkNoOrphanedState() error {
 		c.identityDir(), c.raftDir(), settings, errdefs.ErrDataLoss)
 }
 
+// hasManagerState reports whether the disk may have a manager's state. Without a member, that state was copied in while
+// the daemon ran, or its member failed to restart.
+func (c *Config) hasManagerState() bool {
+	_, err := os.Stat(c.raftDir())
+	return !errors.Is(err, os.ErrNotExist)
+}
+
 // wipe removes all of a node's member state, starting with the credentials.
 func (c *Config) wipe() error {
 	store := c.raft("")

@@ -68,6 +68,19 @@ func TestEmptyRestartPolicyReadsBackAsInDocker(t *testing.T) {
 	}
 }
 
+// Earlier releases stored the condition "any". Sending it again must keep the tasks, and the settings that Docker lacks.
+func TestStoredConditionAnyIsKept(t *testing.T) {
+	sent := sparse(t, `,"RestartPolicy":{"Condition":"any"}}`)
+	svc, _ := created(sent)
+	svc.Spec.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_ANY, InPlace: true}
+	for _, form := range []*clusterpb.DockerForm{svc.GetDockerForm(), nil} {
+		svc.DockerForm = form
+		if r := update(t, svc, sent, latest); !spec.SameTask(svc.GetSpec().GetTask(), r.GetSpec().GetTask(), nil, nil) {
+			t.Errorf("the update replaces tasks: %v", r)
+		}
+	}
+}
+
 func TestEmptySecurityOptionsReadBackAsInDocker(t *testing.T) {
 	sent := sparse(t, `}`)
 	sent.TaskTemplate.ContainerSpec.Privileges = parse[*swarm.Privileges](t, `{"Seccomp":{},"AppArmor":{}}`)

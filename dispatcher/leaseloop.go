@@ -11,9 +11,12 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
+// timerSlack is the longest delay of a timer in a process that is not overloaded.
+const timerSlack = 10 * time.Millisecond
+
 // leaseLoop marks nodes down when their lease expires, unless the leader itself has stalled.
 func (t *term) leaseLoop(ctx context.Context) error {
-	var warned time.Time
+	var warned, due time.Time
 	for ctx.Err() == nil {
 		if t.cfg.LastQuorum != nil {
 			t.nodes.recordQuorum(t.cfg.LastQuorum())
@@ -23,12 +26,16 @@ func (t *term) leaseLoop(ctx context.Context) error {
 			warned = now
 			t.log.WarnContext(ctx, "the leader is overloaded, is partitioned or was suspended: no node is declared down until it recovers", "stall", stall.Round(time.Millisecond))
 		}
-		delay := wait.UntilTick(lease.TickPeriod)
+		delay := lease.TickPeriod
+		if now.Sub(due) <= timerSlack { // under load, a shorter sleep would hide the next delay from tick
+			delay = wait.UntilTick(lease.TickPeriod)
+		}
 		if next, err := t.expire(ctx, now); err != nil {
 			t.log.WarnContext(ctx, "failed to mark nodes down, will retry", "in", delay, "err", err)
 		} else {
 			delay = min(delay, time.Until(next))
 		}
+		due = time.Now().Add(delay)
 		wait.Sleep(ctx, delay)
 	}
 	return nil

@@ -308,6 +308,33 @@ func TestLeaderStallExtendsLeases(t *testing.T) {
 	}
 }
 
+// Leases are extended by the time beyond a TickPeriod, so a late leader must not catch up with a shorter sleep.
+func TestLateTimerCountsAtEveryTick(t *testing.T) {
+	for _, late := range []time.Duration{0, 200 * time.Millisecond, 400 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(70 * time.Millisecond)
+			tm := newTestTerm(t, new(fakeStore))
+			var ticks []time.Time
+			tm.cfg.LastQuorum = func() time.Time {
+				time.Sleep(late)
+				ticks = append(ticks, time.Now())
+				return time.Now()
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+			defer cancel()
+			if err := tm.leaseLoop(ctx); err != nil {
+				t.Fatal(err)
+			}
+			if got := ticks[3].Sub(ticks[2]); got != lease.TickPeriod+late {
+				t.Errorf("with a timer that is %s late, the ticks are %s apart", late, got)
+			}
+			if late == 0 && !ticks[2].Equal(ticks[2].Truncate(lease.TickPeriod)) {
+				t.Errorf("a punctual tick at %v shares no wake-up", ticks[2])
+			}
+		})
+	}
+}
+
 func TestNextLeaseCheckIsWithinOneLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newSessionTable(lease.New(stateOf(t).Nodes(), time.Second, time.Now()), newStatusQueue())

@@ -49,11 +49,12 @@ func (k kernel) loadDefault(ctx context.Context) (string, error) {
 }
 
 // Manageable reports whether the daemon may load profiles at all. In most containers, only their host can.
-func Manageable() bool { return hostKernel().manageable() }
+func Manageable() bool { return manageable("") }
 
-func (k kernel) manageable() bool {
-	_, err := os.Stat(k.sys + "/kernel/security/apparmor")
-	return err == nil && os.Getenv("container") == ""
+func manageable(root string) bool {
+	_, errAppArmor := os.Stat(root + "/sys/kernel/security/apparmor")
+	_, errContainer := os.Stat(root + "/run/systemd/container") // systemd does not pass $container to its services
+	return errAppArmor == nil && errContainer != nil && os.Getenv("container") == ""
 }
 
 // Ensure returns an error unless a process can be started with the named profile. It reloads the default profile if

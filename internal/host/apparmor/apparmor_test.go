@@ -86,15 +86,20 @@ func TestLoadedProfileIsReplaced(t *testing.T) {
 
 func TestManageable(t *testing.T) {
 	for _, tt := range []struct {
-		file, container string
-		want            bool
+		file, container, marker string
+		want                    bool
 	}{
-		{"kernel/security/apparmor/profiles", "", true},
-		{"kernel/security/apparmor/profiles", "lxc", false},
-		{"module/apparmor/parameters/enabled", "", false},
+		{"sys/kernel/security/apparmor/profiles", "", "run/systemd/system", true},
+		{"sys/kernel/security/apparmor/profiles", "lxc", "run", false},
+		{"sys/kernel/security/apparmor/profiles", "", "run/systemd/container", false},
+		{"sys/module/apparmor/parameters/enabled", "", "run", false},
 	} {
 		t.Setenv("container", tt.container)
-		if got := (kernel{sys: sysfs(t, tt.file, "")}).manageable(); got != tt.want {
+		root := sysfs(t, tt.file, "")
+		if err := os.MkdirAll(filepath.Join(root, tt.marker), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if got := manageable(root); got != tt.want {
 			t.Errorf("%+v: got %t", tt, got)
 		}
 	}

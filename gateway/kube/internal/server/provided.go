@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/uuid"
 
@@ -17,6 +18,17 @@ func (t *transaction) isProvided() bool { return t.stored == nil && view.IsProvi
 // isProvidedClass reports whether the object is the built-in class local-path, which a write replaces.
 func (t *transaction) isProvidedClass() bool {
 	return t.isProvided() && t.key.Resource == kinds.StorageClasses
+}
+
+// isHiddenFromHelm reports whether Helm requests the built-in class local-path. Helm refuses to install a chart if one of
+// its objects exists outside the release, and a chart may define that class.
+func (s *Server) isHiddenFromHelm(r *request) bool {
+	if r.resource.Plural != kinds.StorageClasses || !strings.Contains(strings.ToLower(r.UserAgent()), "helm") {
+		return false
+	}
+	var stored kinds.Object
+	s.cache.Read(func(state cache.Snapshot) { stored, _ = state.Stored(r.key()) })
+	return stored == nil && view.IsProvided(r.key())
 }
 
 // skipProvided accepts a write of a provided object, and changes nothing. Kubernetes accepts such a write and then

@@ -260,3 +260,17 @@ func TestLocalPathCanBeReplaced(t *testing.T) {
 		c.expect("DELETE "+class, "", 200, "!"+uid)
 	})
 }
+
+func TestHelmDoesNotFindTheBuiltinLocalPath(t *testing.T) {
+	const class = classes + "/local-path"
+	run(t, func(c apiClient) {
+		for _, agent := range []string{"Helm/3.19.0", "terraform-provider-helm_v3.0.2/v0.0.0"} {
+			helm := c.with("User-Agent", agent)
+			helm.expect("GET "+class, "", 404)
+			helm.expect("GET "+classes+"/muster", "", 200)
+			helm.create(classes, strings.Replace(retainingClass, "keep", "local-path", 1))
+			helm.expect("GET "+class, "", 200, `"reclaimPolicy":"Retain"`)
+			helm.expect("DELETE "+class, "", 200)
+		}
+	})
+}

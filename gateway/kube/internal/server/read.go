@@ -19,7 +19,7 @@ import (
 
 func (s *Server) get(r *request) error {
 	entry := s.cache.Get(r.key())
-	if entry == nil {
+	if entry == nil || s.isHiddenFromHelm(r) {
 		return apierrors.NewNotFound(r.resource.GroupResource(), r.name)
 	}
 	return r.respond(http.StatusOK, entry)

@@ -4,15 +4,21 @@ package kubeclaim
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/stack"
 )
 
-// Unprovisioned is the type of a stored condition. No pod has used a claim with this condition, and none is scheduled
-// until the Kubernetes API removes it. A PersistentVolume can therefore still replace the claim's own volume.
+// Unprovisioned is the type of a stored condition. While a manager serves the Kubernetes API, no pod that mounts a claim
+// with this condition is scheduled. A PersistentVolume can therefore still replace the claim's own volume.
 const Unprovisioned = "muster.kube.unprovisioned"
+
+// WaitReason returns the reason of a task that the scheduler holds for an unprovisioned claim.
+func WaitReason(claim string) string {
+	return fmt.Sprintf("persistentvolumeclaim %q is waiting for its volume", claim)
+}
 
 // State is the part of a stored claim that the managers read.
 type State struct{ Terminating, Unprovisioned bool }

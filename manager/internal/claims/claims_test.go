@@ -93,9 +93,12 @@ func TestGate(t *testing.T) {
 		blue     = `create_volume{spec{name:"data" BLUE}}`
 		restored = `create_volume{spec{name:"data"}}`
 		document = `change_stack{name:"shop" documents_index:0 documents{resource:"persistentvolumeclaims" name:"data" content:%q}}`
+		manager  = `put_node{id:"m" role:NODE_ROLE_MANAGER}`
+		serving  = `observe_node{id:"m" description{kube_addr:":6443"} status{state:STATE_READY}}`
 	)
 	web := mounting("web", "RED", `name:"data" RED`)
 	pod := mounting("web", "", "CLAIM")
+	owned := mounting("web", `labels{key:"muster.kube.owner" value:"pods/web"}`, "CLAIM")
 	unprovisioned := fmt.Sprintf(document, `{"status":{"conditions":[{"type":"muster.kube.unprovisioned"}]}}`)
 	for _, tc := range []struct {
 		name    string
@@ -113,8 +116,11 @@ func TestGate(t *testing.T) {
 		{"a claim", []string{pod, fmt.Sprintf(document, `{"metadata":{}}`)}, ""},
 		{"an unbound claim", []string{pod, `create_volume{spec{CLAIM UNBOUND}}`}, unbound},
 		{"a missing static claim", []string{mounting("web", "", "CLAIM STATIC")}, unbound},
-		{"an unprovisioned claim", []string{mounting("web", `labels{key:"muster.kube.owner" value:"pods/web"}`, "CLAIM"), unprovisioned}, "waiting for its volume"},
-		{"a one-off task with that claim", []string{pod, unprovisioned}, ""},
+		{"an unprovisioned claim", []string{owned, unprovisioned, manager, serving}, "waiting for its volume"},
+		{"a one-off task with that claim", []string{pod, unprovisioned, manager, serving}, ""},
+		{"that claim without the API", []string{owned, unprovisioned, manager}, ""},
+		{"that claim while the API is down", []string{owned, unprovisioned, manager, serving, `observe_node{id:"m" status{state:STATE_DOWN}}`}, ""},
+		{"that claim after a demotion", []string{owned, unprovisioned, `put_node{id:"m" role:NODE_ROLE_WORKER}`, serving}, ""},
 		{"a deleted claim", []string{pod, fmt.Sprintf(document, `{"metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"}}`)}, "is being deleted"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -15,7 +15,9 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	kubepb "github.com/muster/muster/proto/kube/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
@@ -39,12 +41,23 @@ func (g Gate) awaitedClaim(t *clusterpb.Task) string {
 				return fmt.Sprintf("persistentvolumeclaim %q is not bound to a PersistentVolume", claim)
 			case !kubepod.Continues(t, predecessor) && stored.Terminating:
 				return fmt.Sprintf("persistentvolumeclaim %q is being deleted", claim)
-			case isPod && stored.Unprovisioned:
-				return fmt.Sprintf("persistentvolumeclaim %q is waiting for its volume", claim)
+			case isPod && stored.Unprovisioned && servesKubernetes(g.st):
+				return kubeclaim.WaitReason(claim)
 			}
 		}
 	}
 	return ""
+}
+
+// servesKubernetes reports whether a manager is up that can provision claims. Without one, no PersistentVolume can
+// arrive either, so a pod has no reason to wait.
+func servesKubernetes(st *state.State) bool {
+	for n := range st.Nodes() {
+		if n.GetRole() == role.Manager && n.GetDescription().GetKubeAddr() != "" && !lifecycle.Down(n) {
+			return true
+		}
+	}
+	return false
 }
 
 func claimState(st *state.State, namespace, claim string) kubeclaim.State {

@@ -274,3 +274,19 @@ func TestHelmDoesNotFindTheBuiltinLocalPath(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleClaimTakesAMatchingVolumeOnlyForItsPod(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.create(claims, claimManifest("data", "ReadWriteOnce", localPath))
+		time.Sleep(2 * time.Minute)
+		c.create(volumes, volumeManifest("a", "2Gi", hostPath+localPath))
+		awaitJanitor()
+		c.create(claims, claimManifest("intended", "ReadWriteOnce", localPath+", volumeName: a"))
+		c.expectClaim("intended", "Bound a")
+		c.create(volumes, volumeManifest("b", "2Gi", hostPath+localPath))
+		c.expectClaim("data", "Bound")
+		c.addPod()
+		awaitJanitor()
+		c.expectClaim("data", "Bound b")
+	})
+}

@@ -12,11 +12,12 @@ import (
 // provisionBatch limits the claims of one write, so that it fits in a log entry.
 const provisionBatch = 100
 
-// lateClaims returns the unused claims that give up their own volumes for PersistentVolumes.
-func lateClaims(s State) (claims []*corev1.PersistentVolumeClaim) {
+// lateClaims returns the unused claims that give up their own volumes for PersistentVolumes. Pods wait for the claims
+// in needed.
+func lateClaims(s State, needed []*corev1.PersistentVolumeClaim) (claims []*corev1.PersistentVolumeClaim) {
 	inv := binding.New(s.List)
 	for _, claim := range inv.Claims {
-		if inv.RequestsLate(claim) && !s.IsUsed(claim) {
+		if inv.RequestsLate(claim) && !s.IsUsed(claim) && (slices.Contains(needed, claim) || !inv.WaitsForPod(claim)) {
 			inv.Promise(claim)
 			claims = append(claims, claim)
 		}
@@ -25,8 +26,10 @@ func lateClaims(s State) (claims []*corev1.PersistentVolumeClaim) {
 }
 
 // LateBindings returns the writes that replace the own volumes of unused claims with placeholders. They are part of [Due].
-func LateBindings(s State) (writes []Write) {
-	for _, claim := range lateClaims(s) {
+func LateBindings(s State) []Write { return placeholders(lateClaims(s, nil)) }
+
+func placeholders(claims []*corev1.PersistentVolumeClaim) (writes []Write) {
+	for _, claim := range claims {
 		writes = append(writes, Write{Object: claim, apply: func(p *planner, _ kinds.Object) {
 			pending := claim.DeepCopy()
 			declarePlaceholder(p, pending)
@@ -37,9 +40,10 @@ func LateBindings(s State) (writes []Write) {
 }
 
 // Provisions returns the writes after which these unprovisioned claims keep their own volumes, and their pods can start.
-// It omits the claims of [LateBindings]. The rules of [Due] apply.
-func Provisions(s State, claims []*corev1.PersistentVolumeClaim) (writes []Write) {
-	late, byNamespace := lateClaims(s), make(map[string][]*corev1.PersistentVolumeClaim)
+// A claim that has a PersistentVolume gets a placeholder instead. The rules of [Due] apply.
+func Provisions(s State, claims []*corev1.PersistentVolumeClaim) []Write {
+	late, byNamespace := lateClaims(s, claims), make(map[string][]*corev1.PersistentVolumeClaim)
+	writes := placeholders(late)
 	for _, claim := range claims {
 		if !slices.Contains(late, claim) {
 			provisioned := claim.DeepCopy()

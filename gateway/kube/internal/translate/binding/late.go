@@ -1,10 +1,15 @@
 package binding
 
 import (
+	"time"
+
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/muster/muster/internal/kube/kubeclaim"
 )
+
+// manifestTime is the longest time between the creation of two objects that count as parts of one manifest.
+const manifestTime = time.Minute
 
 // Late selects the PersistentVolumes that may still replace a claim's own volume. The values are stored.
 type Late string
@@ -59,4 +64,11 @@ func (inv *Inventory) RequestsLate(c *claim) bool {
 	}
 	v := inv.Match(c)
 	return v != nil && Admits(c, v)
+}
+
+// WaitsForPod reports whether a claim takes its match only once a pod needs it, as with WaitForFirstConsumer. A volume
+// that is much younger than the claim and does not name it is probably meant for a claim that follows.
+func (inv *Inventory) WaitsForPod(c *claim) bool {
+	v := inv.Match(c)
+	return v != nil && inv.HasProvisioner(c) && !RefersTo(v, c) && v.CreationTimestamp.Sub(c.CreationTimestamp.Time) > manifestTime
 }

@@ -290,3 +290,17 @@ func TestIdleClaimTakesAMatchingVolumeOnlyForItsPod(t *testing.T) {
 		c.expectClaim("data", "Bound b")
 	})
 }
+
+func TestClaimIsProvisionedForAPodOfAnEarlierTemplate(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.create(claims, claimManifest("data", "ReadWriteOnce", ""))
+		c.addPod()
+		c.expect("PATCH "+deployments+"/db", `{"spec":{"revisionHistoryLimit":0,"template":{"spec":{"volumes":[{"name":"data","emptyDir":{}}]}}}}`, 200)
+		c.change(func(d *fakeDaemon) {
+			d.tasks["t"].Spec = nil // like the pod of a CronJob, it has no revision
+			d.tasks["t"].Status.Err = kubeclaim.WaitReason("data")
+		})
+		awaitJanitor()
+		c.expectUnprovisioned("data", false)
+	})
+}

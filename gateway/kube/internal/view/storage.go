@@ -111,7 +111,8 @@ func needsClaim(w *workload, claim string) bool {
 		return ok && strings.Trim(ordinal, "0123456789") == ""
 	})
 	for p := range w.pods() {
-		if isOwn || mountsClaim(w, p.Task, claim) {
+		isHeld := strings.Contains(p.Task.GetStatus().GetErr(), kubeclaim.WaitReason(claim)) // the pod's template may be gone
+		if isOwn || isHeld || mountsClaim(w, p.Task, claim) {
 			return w.service.GetSpec().GetBlocked() == ""
 		}
 	}

@@ -131,13 +131,18 @@ func TestKubeTrustCoversAccountsAndRuns(t *testing.T) {
 		account := func(verb, name string) string {
 			return kubeWrite("shop", fmt.Sprintf(`%s{resource:"serviceaccounts" name:%q}`, verb, name))
 		}
+		const clusterView = `put{resource:"clusterrolebindings" name:"view" content:'{"roleRef":{"name":"view"},` +
+			`"subjects":[{"kind":"ServiceAccount","namespace":"shop","name":"app"}]}'}`
 		runs := []string{`RunService service:"shop_web"`, `RestartStack stack:"shop" services:"shop_web"`}
 		socket.expect(ctx, kubeWrite("shop", plainNamespace+shopBinding("app", "ClusterRole", "edit", "app")), succeeds)
+		socket.expect(ctx, kubeWrite("", clusterView), succeeds)
 		socket.expect(ctx, kubeWrite("shop", `put{resource:"deployments" name:"web"}`+cronJob), succeeds)
+		socket.expect(dev, `RunService service:"shop_web" args:"id"`, needsAdmin, "in the whole cluster")
 		for _, request := range append(runs, account("put", "app"), account("delete", "app"), account("put", "app")) {
 			socket.expect(dev, request, succeeds)
 		}
 
+		socket.expect(ctx, kubeWrite("", `delete{resource:"clusterrolebindings" name:"view"}`), succeeds)
 		socket.expect(ctx, kubeWrite("shop", trustingNamespace), succeeds)
 		for _, request := range append(runs, account("put", "app"), account("delete", "app")) {
 			socket.expect(dev, request, needsAdmin, "trusted through")

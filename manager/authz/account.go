@@ -43,12 +43,15 @@ func unheldAccount(s *Scope, service access.Object, t *clusterpb.TaskSpec) strin
 	return ""
 }
 
-// checkNewRun treats another run of a job like a new Job of the same service account.
+// checkNewRun treats another run of a trusted account's job like a new Job. For other accounts, a run is only a restart.
 func checkNewRun(s *Scope, old, next *clusterpb.Service) error {
-	if next.GetJob().GetLastNumber() <= old.GetJob().GetLastNumber() {
+	o, task := serviceObject(next), next.GetSpec().GetTask()
+	a, hasAccount := accounts.Of(s.st, o.Name, o.Labels, task)
+	isNewRun := next.GetJob().GetLastNumber() > old.GetJob().GetLastNumber()
+	if !isNewRun || !hasAccount || !accounts.Policy(s.st).Reserves(a) {
 		return nil
 	}
-	return s.adminOnly(serviceObject(next), unheldAccount(s, serviceObject(next), next.GetSpec().GetTask()))
+	return s.adminOnly(o, unheldAccount(s, o, task))
 }
 
 // isTrusted reports whether the user is a service account that only its bindings limit in a namespace.

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/translate"
 	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/kube/kuberbac"
 )
 
 // namespaceContent returns the stored objects in a namespace, except those that are generated for a workload.
@@ -29,6 +30,14 @@ func describeFinalizers(list []kinds.Object) string {
 		}
 	}
 	return ""
+}
+
+// warnOfIgnoredTrust repeats the leader's warning for a write that changes nothing, and so does not reach the leader.
+func (t *transaction) warnOfIgnoredTrust() {
+	isRequested := t.key.Resource == kinds.Namespaces && t.live.GetAnnotations()[kuberbac.TrustAnnotation] == "true"
+	if isRequested && !t.server.policy().TrustsBindings(t.key.Name) {
+		t.warn(kuberbac.IgnoredTrust(t.key.Name))
+	}
 }
 
 // checkNamespaceDeletion protects the built-in namespaces. If the janitor may have to complete the deletion, which it does

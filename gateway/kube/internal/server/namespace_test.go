@@ -7,6 +7,8 @@ import (
 
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
 const (
@@ -66,5 +68,19 @@ func TestUnconfirmedNamespaceDeletionChangesNothing(t *testing.T) {
 		awaitJanitor()
 		c.expect("GET "+guarded, "", 200, "Active")
 		c.expect("GET "+guardedWorkloads+"/web", "", 200)
+	})
+}
+
+// "kubectl annotate" sends an empty patch if the annotation already has the value.
+func TestRepeatedTrustAnnotationWarnsIfIgnored(t *testing.T) {
+	run(t, func(c apiClient) {
+		const content = `{"apiVersion":"v1","kind":"Namespace","metadata":{"name":"guarded","annotations":{"muster.kubernetes.io/trust-bindings":"true"}}}`
+		c.create(namespaces, content)
+		expectWarning(t, c.expect("PATCH "+guarded, "{}", 200), "kubectl annotate namespace guarded muster.kubernetes.io/trust-bindings-")
+		c.commit(&kubepb.FollowDocumentsResponse{Documents: []*clusterpb.Document{{
+			Id: "guarded/namespaces/guarded", Stack: "guarded", Resource: "namespaces", Name: "guarded", Author: &clusterpb.Author{TrustsBindings: true},
+			Content: c.expect("GET "+guarded, "", 200).Body.Bytes(),
+		}}})
+		expectWarning(t, c.expect("PATCH "+guarded, "{}", 200), "")
 	})
 }

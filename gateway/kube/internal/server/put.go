@@ -274,6 +274,7 @@ func (t *transaction) update(ctx context.Context, obj kinds.Object) (*cache.Entr
 	}
 	switch {
 	case isSame(obj, t.live):
+		t.warnOfIgnoredTrust()
 		return t.entry, t.server.checkWrite(ctx, t.resource, t.stack())
 	case obj.GetDeletionTimestamp() != nil && len(pendingFinalizers(obj)) == 0 && t.user() == "":
 		orphan := (&deletion{transaction: *t, options: &metav1.DeleteOptions{}}).orphansPods()

@@ -2,11 +2,11 @@ package authz
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -21,16 +21,16 @@ const hidden = "(hidden)"
 
 var (
 	// token matches an IPv6 address, or else a name or an IPv4 address.
-	token = regexp.MustCompile(`([0-9a-f]{1,4}:){7}[0-9a-f]{1,4}|[0-9a-f][0-9a-f:]*::[0-9a-f:]*[0-9a-f]|[A-Za-z0-9]([\w.-]*\w)?`)
+	token = lazyregexp.New(`([0-9a-f]{1,4}:){7}[0-9a-f]{1,4}|[0-9a-f][0-9a-f:]*::[0-9a-f:]*[0-9a-f]|[A-Za-z0-9]([\w.-]*\w)?`)
 	// nameIntroducer matches a trailing word, such as "service ", that introduces the name of an object.
-	nameIntroducer = regexp.MustCompile(`\b(services?|tasks?|volumes?|networks?|secret|config|stack) "?$`)
+	nameIntroducer = lazyregexp.New(`\b(services?|tasks?|volumes?|networks?|secret|config|stack) "?$`)
 	// commonWords matches words that occur in muster's messages but could also be object names. Such a
 	// word is treated as a name only if it follows a match of nameIntroducer.
-	commonWords = regexp.MustCompile(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker|` +
+	commonWords = lazyregexp.New(`^(an?|on|in|cpu|data|default|disk|health|host|image|job|logs?|manager|memory|muster|network|node|port|registry|service|task|update|volume|worker|` +
 		`the|its|it|is|are|was|has|not|no|and|or|to|from|for|of|with|by|at|after|until|failed|rolled|running|waiting)$`)
 	// proseIntroducer matches a trailing word that muster's messages never put before a name, as in "the backup",
 	// "muster login" and "rolled back".
-	proseIntroducer = regexp.MustCompile(`(?i)(^|[^\w.-])(an?|the|its?|muster|roll(s|ed|ing)?|bring|held|go) $`)
+	proseIntroducer = lazyregexp.New(`(?i)(^|[^\w.-])(an?|the|its?|muster|roll(s|ed|ing)?|bring|held|go) $`)
 )
 
 // censor replaces the names and addresses of objects that a user may not read.
@@ -49,7 +49,7 @@ func newCensor(f filter) censor {
 func (c censor) apply(text string, about *eventspb.Event) string {
 	var out strings.Builder
 	done := 0
-	for _, at := range token.FindAllStringIndex(text, -1) {
+	for _, at := range token().FindAllStringIndex(text, -1) {
 		if word := text[at[0]:at[1]]; c.hides(text[max(0, at[0]-16):at[0]], word, about) && !c.known()[word] {
 			out.WriteString(text[done:at[0]] + hidden)
 			done = at[1]
@@ -155,7 +155,7 @@ func (f filter) knownWords() map[string]bool {
 		}
 	}
 	words := make(map[string]bool)
-	for _, word := range token.FindAllString(strings.Join(texts, " "), -1) {
+	for _, word := range token().FindAllString(strings.Join(texts, " "), -1) {
 		words[word] = true
 	}
 	return words

@@ -46,7 +46,7 @@ import (
 func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	images := image.New(env)
 	images.AddCommand(delegate.ImageCommands(env)...)
-	root := command.Group("muster", "Build images, and run containers on one host or a cluster",
+	root := newRoot(env,
 		swarm.New(env), node.New(env), service.New(env), network.New(env), route.New(env), file.NewSecret(env), file.NewConfig(env), volume.New(env), images,
 		logs.NewCommand(env), taskcmd.NewCommand(env), taskcmd.NewWaitCommand(env), newInspectCommand(env),
 		system.New(env), system.NewEventsCommand(env), system.NewInfoCommand(env), newVersionCommand(env),
@@ -56,14 +56,9 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env), migrate.NewCommand(env),
 	)
 	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), delegate.Commands(env), more)...)
-	root.Version = env.Version
-	root.SilenceErrors, root.SilenceUsage = true, true
 	// Parse global flags before the command's own flags, because the names can collide. As in Docker, "service create"
 	// has its own --host NAME:IP in addition to the global --host.
 	root.TraverseChildren = true
-	root.SetIn(env.In)
-	root.SetOut(env.Out)
-	root.SetErr(env.Err)
 	addCompletion(root)
 	groupByTopic(root)
 	complete.Arguments(env, root)
@@ -78,7 +73,6 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		cmd.SetContext(withIntent(cmd))
 		return makeRepeatable(cmd, env)
 	}
-	root.SetFlagErrorFunc(command.BadFlag)
 	fs := root.PersistentFlags()
 	// These flags default to empty, so that an omitted flag can be detected. If a flag is omitted, its environment
 	// variable takes precedence over the built-in default.
@@ -91,6 +85,28 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 	help.Install(root, func() int { return help.Width(env.Getenv("COLUMNS"), env.Width) })
 	root.Long = introduction(root)
 	return root
+}
+
+func newRoot(env *command.Env, commands ...*cobra.Command) *cobra.Command {
+	root := command.Group("muster", "Build images, and run containers on one host or a cluster", commands...)
+	root.Version = env.Version
+	root.SilenceErrors, root.SilenceUsage = true, true
+	root.SetIn(env.In)
+	root.SetOut(env.Out)
+	root.SetErr(env.Err)
+	root.SetFlagErrorFunc(command.BadFlag)
+	return root
+}
+
+// rootFor returns the muster command for a command line. The daemon's child processes are hidden commands. They run as
+// long as the node, so they do not keep the other commands in memory.
+func rootFor(env *command.Env, args []string, more []*cobra.Command) *cobra.Command {
+	for _, c := range more {
+		if c.Hidden && len(args) > 0 && args[0] == c.Name() {
+			return newRoot(env, c)
+		}
+	}
+	return Root(env, more...)
 }
 
 // makeRepeatable makes a command safe to rerun after an unknown outcome. The commands "daemon" and "dashboard" are
@@ -163,7 +179,7 @@ func Run(ctx context.Context, env *command.Env, args []string, more ...*cobra.Co
 	out := &command.Output{Writer: env.Out}
 	env.Out = out
 	env.CancelDialWith(ctx)
-	root := Root(env, more...) //nolint:contextcheck // commands get their context from ExecuteContext
+	root := rootFor(env, args, more) //nolint:contextcheck // commands get their context from ExecuteContext
 	root.SetArgs(args)
 	cmd, err := execute(ctx, env, root, args)
 	if err == nil {

@@ -89,6 +89,9 @@ func (l *observedTransport) fixRequest(rpc raft.RPC) (raft.RPC, bool) {
 	if preVote, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok {
 		l.campaigns.record(preVote.Term)
 	}
+	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok { // a transport may have no separate path for heartbeats
+		l.follow(a)
+	}
 	if r := l.raft.Load(); r != nil {
 		rpc = transport.Vouch(rpc, r.GetConfiguration().Configuration().Servers, r.LastIndex())
 		return transport.Trim(rpc, r.CurrentTerm(), r.AppliedIndex())
@@ -192,7 +195,7 @@ func prefixWithin(entries []*raft.Log, limit int) []*raft.Log {
 func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	l.Transport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-			l.follow(leader{a.Term, string(a.ID), string(l.DecodePeer(a.Addr))})
+			l.follow(a)
 			if r := l.raft.Load(); r == nil || r.State() != raft.Follower || r.CurrentTerm() < a.Term {
 				l.inbox.Put(rpc)
 				return
@@ -202,11 +205,11 @@ func (l *observedTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-func (l *observedTransport) follow(next leader) {
+func (l *observedTransport) follow(a *raft.AppendEntriesRequest) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if next.term > l.leader.term {
-		l.leader = next
+	if a.Term > l.leader.term {
+		l.leader = leader{a.Term, string(a.ID), string(l.DecodePeer(a.Addr))}
 		l.elected.Notify()
 	}
 }

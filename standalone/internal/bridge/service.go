@@ -13,7 +13,7 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
-	"github.com/muster/muster/proto/call"
+	protocall "github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -49,7 +49,7 @@ func (s *Service) CreateBridge(_ context.Context, r *standalonepb.CreateBridgeRe
 	networks := &s.m.networks
 	if other := cmp.Or(networks.named(name), networks.byID[networkID]); other != nil {
 		taken := fmt.Errorf("network with name %s already exists: %w", other.name, errdefs.ErrAlreadyExists)
-		return nil, call.WithSubject(taken, call.ReasonNameTaken, "network "+other.name)
+		return nil, protocall.WithSubject(taken, protocall.ReasonNameTaken, "network "+other.name)
 	}
 	n, err := networks.plan(networkID, proto.CloneOf(r.GetSpec()), claims)
 	if err != nil {

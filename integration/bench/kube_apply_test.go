@@ -16,11 +16,9 @@ func BenchmarkKubeApply(b *testing.B) {
 	manifest := filepath.Join(dir, "objects.json")
 	apply := func(k kubeNode) contender {
 		return contender{k.name, func(measure stopwatch) {
-			measure("apply-and-ready", func() {
-				measure("apply", func() { k.kubectl(b, "apply", "-f", manifest) })
-				k.kubectl(b, "wait", "--for=condition=Available", "--timeout=3m", "deployments", "--all")
-			})
-			k.kubectl(b, "delete", "-f", manifest)
+			measure("apply", func() { k.kubectl(b, "apply", "-f", manifest) })
+			k.kubectl(b, "wait", "--for=condition=Available", "--timeout=3m", "deployments", "--all")
+			k.kubectl(b, "delete", "--wait=false", "-f", manifest)
 			k.awaitNoPods(b)
 		}}
 	}

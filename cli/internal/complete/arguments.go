@@ -57,6 +57,8 @@ var placeholders = map[string]source{
 	"user trust NAME":       freeText,
 	"token ID":              from(credentialIDs),
 
+	"system update-key KEYRING": files, "system update-key STORE": files, "system update-key VERSION": freeText,
+
 	// These commands take the name of a new object.
 	"config create CONFIG": freeText, "context create CONTEXT": freeText, "context import CONTEXT": freeText,
 	"network create NETWORK": freeText, "notify add NAME": freeText, "secret create SECRET": freeText,

@@ -26,7 +26,7 @@ func TestOnlyAdminsSeeTheConflictingUser(t *testing.T) {
 		store.Commit(state.PutUser(parse(t, new(clusterpb.User), shop)))
 		store.Commit(state.PutUser(parse(t, new(clusterpb.User), `name:"blog-ci" grants{role:ROLE_DEPLOYER name_pattern:"`+blogPattern+`"}`)))
 		change := parse(t, new(raftpb.Change), strings.Replace(service("shop_web", "SHOP", "", container), `"app"`, `"r.example/acme/shop/web:1"`, 1))
-		_, err := WithImageCheck(ctx, nil, func(*state.State) (*raftpb.Change, error) { return change, nil })(store.State())
+		_, err := WithTagCheck(ctx, func(*state.State) (*raftpb.Change, error) { return change, nil })(store.State())
 		return err
 	}
 	deployer := context.WithValue(t.Context(), callKey{}, admittedCall{user: parse(t, new(clusterpb.User), shop), permission: access.UpdateService})

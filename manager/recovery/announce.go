@@ -15,8 +15,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Limits of the backoff before retrying the nodes that have not been notified.
-const retryMin, retryMax = 250 * time.Millisecond, 20 * time.Second
+// Limits of the backoff before retrying the nodes that have not been notified. A node that boots waits 15 s for a leader,
+// and then starts its writers by itself. The longest delay with its jitter, and two calls, must fit in that wait.
+const retryMin, retryMax = 250 * time.Millisecond, 5 * time.Second
 
 // Announcer notifies the nodes of the last recovery. The pending nodes are stored in the state, so
 // the next leader resumes where this one stopped.

@@ -126,9 +126,7 @@ func (l *observedTransport) Close() error {
 
 // AppendEntries implements raft.Transport.
 func (l *observedTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	if !isHeartbeat(args) {
-		l.quiet.delay(id, args.Term)
-	}
+	l.quiet.delay(id, args)
 	if l.stall.mustStepDown() {
 		return errStalled
 	}

@@ -56,6 +56,36 @@ func TestIdleLeaderRarelyRepeatsItsCommitIndex(t *testing.T) {
 	})
 }
 
+func TestIdleLeaderSendsFourHeartbeatsASecond(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		l, _, link := b.quiesce()
+		time.Sleep(time.Minute)
+		link.heartbeats.Store(0)
+		for range 6000 {
+			time.Sleep(10 * time.Millisecond)
+			if age := time.Since(raftstore.StatsOf(l.Store).LastQuorum); age > 250*time.Millisecond {
+				b.Fatalf("the last contact with a quorum was %s ago", age)
+			}
+		}
+		if n := link.heartbeats.Load(); n > 2*60*4*105/100 {
+			b.Errorf("%d heartbeats to two followers in a minute", n)
+		}
+	})
+}
+
+func TestQuiescenceDelaysNoRead(t *testing.T) {
+	run(t, 3, func(b *bubble) {
+		l, _, _ := b.quiesce()
+		for i := range 100 {
+			time.Sleep(time.Duration(i) * 7 * time.Millisecond)
+			start := time.Now()
+			if err := l.VerifyLeader(b.Context()); err != nil || time.Since(start) > 0 {
+				b.Errorf("read %d: got %v after %s", i, err, time.Since(start))
+			}
+		}
+	})
+}
+
 func TestQuiescenceDelaysNoWrite(t *testing.T) {
 	run(t, 3, func(b *bubble) {
 		l, followers, _ := b.quiesce()

@@ -30,7 +30,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 			}
 			// This call only triggers heartbeats and waits for some responses. Its success proves nothing, because raft
 			// also counts responses from non-voters and responses to heartbeats sent before the read.
-			if err := s.raft.VerifyLeader().Error(); err != nil {
+			if err := s.observedTransport.quiet.awaitHeartbeats(s.raft); err != nil {
 				return err
 			}
 		}

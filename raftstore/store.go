@@ -96,7 +96,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 		return nil, errors.Join(d.damaged(err), s.observedTransport.Close(), d.close())
 	}
 	s.observedTransport.stall = s.stall
-	s.observedTransport.quiet = newQuiescence(&s.leadership)
+	s.observedTransport.quiet = newQuiescence(&s.leadership, rc.LeaderLeaseTimeout)
 	d.log = watchedLog{&suffixLog{LogStore: measured, pending: s.observedTransport.pending}, s.stall, s.observedTransport.quiet}
 	rc.NoSnapshotRestoreOnStart = c.Recovered.load(s.fsm, d)
 	if s.raft, err = startRaft(rc, s.fsm, d, s.observedTransport); err != nil {

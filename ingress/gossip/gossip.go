@@ -29,6 +29,10 @@ const deadNodeReclaimTime = 30 * time.Second
 // leaveTimeout limits how long a stopping node waits for its leave message to reach a peer.
 const leaveTimeout = 2 * time.Second
 
+// gossipInterval is how often pending news is sent. memberlist's ticker also runs without news, so it shares the period
+// and the phase of the daemon's other frequent timers.
+const gossipInterval = 250 * time.Millisecond
+
 // Config configures gossip.
 type Config struct {
 	// ID is the node ID, which identifies this node to its peers.
@@ -135,6 +139,7 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 		}
 	}
 	c.Transport = limitTransport(inner, func() int { return max(len(g.view.members()), len(g.cfg.Seeds())) })
+	time.Sleep(wait.UntilTick(gossipInterval)) // Create starts the tickers
 	list, err := memberlist.Create(c)
 	if err != nil {
 		return nil, errors.Join(err, c.Transport.Shutdown())
@@ -202,6 +207,7 @@ func (g *Gossip) config(self *delegate) *memberlist.Config {
 	c.Label = g.cfg.Label
 	c.Keyring = g.keys
 	c.GossipVerifyIncoming, c.GossipVerifyOutgoing = true, true
+	c.GossipInterval = gossipInterval
 	c.DeadNodeReclaimTime = deadNodeReclaimTime
 	// Disable compression, which allocates 64 KiB for each packet. Compressed packets are still accepted.
 	c.EnableCompression = false

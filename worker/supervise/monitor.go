@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/muster/muster/internal/wait"
@@ -25,20 +26,31 @@ const removalTime = 2 * time.Second
 // monitor returns nil once the child has exited. It stops a child whose run directory was emptied or
 // whose sockets are gone, because that child is unreachable.
 func (c *Child) monitor(ctx context.Context, p *process) error {
-	for {
-		pollCtx, cancel := context.WithTimeout(ctx, wait.UntilTick(runDirCheckPeriod))
-		err := p.wait(pollCtx)
-		over := pollCtx.Err() != nil
-		cancel()
-		if err == nil || !over || ctx.Err() != nil {
-			return err
-		}
+	var checker sync.WaitGroup
+	intact, stop := context.WithCancel(ctx)
+	checker.Go(func() {
+		defer stop()
+		c.awaitDamage(intact)
+	})
+	err := p.wait(intact)
+	isDamaged := err != nil && intact.Err() != nil && ctx.Err() == nil
+	stop()
+	checker.Wait()
+	if !isDamaged {
+		return err
+	}
+	c.cfg.Log.WarnContext(ctx, "the run directory was emptied, or a socket in it removed: restarting the child", "dir", c.cfg.RunDir, "pid", p.pid)
+	if !wait.Sleep(ctx, removalTime) {
+		return context.Cause(ctx)
+	}
+	return c.end(ctx, p, replaceGrace)
+}
+
+// awaitDamage returns when the child is unreachable, or ctx is done.
+func (c *Child) awaitDamage(ctx context.Context) {
+	for wait.Sleep(ctx, wait.UntilTick(runDirCheckPeriod)) {
 		if !c.reachable() {
-			c.cfg.Log.WarnContext(ctx, "the run directory was emptied, or a socket in it removed: restarting the child", "dir", c.cfg.RunDir, "pid", p.pid)
-			if !wait.Sleep(ctx, removalTime) {
-				return context.Cause(ctx)
-			}
-			return c.end(ctx, p, replaceGrace)
+			return
 		}
 	}
 }

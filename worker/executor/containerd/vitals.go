@@ -118,8 +118,9 @@ func (c *vitals) examine(ctx context.Context, x *Executor) (cause whypb.Cause, t
 	if c.resolv.check(x.cfg.NameServer.String()) && text == "" {
 		cause, text = whypb.Cause_CAUSE_RESOLV_CONF_CHANGED, "its "+resolvFile+" no longer lists the node's resolver, which has the names of services and containers"
 	}
+	proc := newProcDir("/proc/" + strconv.Itoa(pids[0]))
 	for _, m := range c.mounts {
-		m.check(pids[0])
+		m.check(proc)
 		switch {
 		case m.failure == "":
 		case m.isTmpfs:

@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -91,10 +92,12 @@ func isAtFileLimit(pid int) bool {
 	if err != nil {
 		return false
 	}
-	limits, _ := p.Limits()
+	var limit int // procfs would match a regular expression against every limit
+	_, limits, _ := strings.Cut(readFile("/proc/"+strconv.Itoa(pid)+"/limits"), "Max open files")
+	_, _ = fmt.Sscan(limits, &limit)
 	open, _ := p.FileDescriptorsLen()
-	isSandboxed := limits.OpenFiles <= 3 // such a process has given up opening files
-	return !isSandboxed && uint64(open) >= limits.OpenFiles
+	isSandboxed := limit <= 3 // such a process has given up opening files
+	return !isSandboxed && open >= limit
 }
 
 // isStarvedOfCPU reports whether a server was throttled for most of an interval, and ran for less than a tenth of

@@ -2,11 +2,11 @@ package containerd
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
@@ -35,6 +35,16 @@ type mountProbe struct {
 	wasWritable bool        // only the probe uses it
 }
 
+// procDir is the /proc directory of a process of a container. Its probes share one read of the mount table.
+type procDir struct {
+	path   string
+	mounts func() string
+}
+
+func newProcDir(path string) procDir {
+	return procDir{path: path, mounts: sync.OnceValue(func() string { return readFile(path + "/mountinfo") })}
+}
+
 // watchedMounts returns the probes of a container's bind mounts and writable tmpfs mounts. The result is not nil.
 func watchedMounts(x *Executor, s *specs.Spec) []*mountProbe {
 	mayRemount := s.Process != nil && s.Process.Capabilities != nil && slices.Contains(s.Process.Capabilities.Bounding, "CAP_SYS_ADMIN")
@@ -53,13 +63,13 @@ func watchedMounts(x *Executor, s *specs.Spec) []*mountProbe {
 
 func (m *mountProbe) isSuspect() bool { return m.failure != "" || m.pending != nil }
 
-// check updates the failure. It does not wait for a file system that hangs. pid is a process of the container.
-func (m *mountProbe) check(pid int) {
+// check updates the failure. It does not wait for a file system that hangs.
+func (m *mountProbe) check(proc procDir) {
 	if m.pending == nil {
 		done := make(chan string, 1)
 		m.pending = done
 		m.since = time.Now()
-		go func() { done <- m.probe(fmt.Sprintf("/proc/%d", pid)) }()
+		go func() { done <- m.probe(proc) }()
 	}
 	// Only a new probe gets time, because many containers may share a file system that hangs.
 	timeout := max(100*time.Millisecond-time.Since(m.since), time.Millisecond)
@@ -73,14 +83,13 @@ func (m *mountProbe) check(pid int) {
 	}
 }
 
-// probe takes the /proc directory of a process of the container.
-func (m *mountProbe) probe(proc string) (failure string) {
+func (m *mountProbe) probe(proc procDir) (failure string) {
 	if m.isTmpfs {
-		return m.probeTmpfs(proc)
+		return m.probeTmpfs(proc.path)
 	}
 	root, isMountedReadOnly := m.mountInfo(proc)
 	switch {
-	case m.isDeleted(proc, root):
+	case m.isDeleted(proc.path, root):
 		return "was deleted after the container started"
 	case m.isReadOnly:
 		return ""
@@ -94,9 +103,9 @@ func (m *mountProbe) probe(proc string) (failure string) {
 
 // mountInfo returns the root of the topmost mount at the target, and its read-only flag, which the host's mount of the
 // source does not share.
-func (m *mountProbe) mountInfo(proc string) (root string, isReadOnly bool) {
+func (m *mountProbe) mountInfo(proc procDir) (root string, isReadOnly bool) {
 	target := strings.ReplaceAll(filepath.Clean(m.target), " ", `\040`)
-	for line := range strings.Lines(readFile(proc + "/mountinfo")) {
+	for line := range strings.Lines(proc.mounts()) {
 		if fields := strings.Fields(line); len(fields) > 5 && fields[4] == target {
 			root, isReadOnly = fields[3], slices.Contains(strings.Split(fields[5], ","), "ro")
 		}

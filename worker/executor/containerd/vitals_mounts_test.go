@@ -29,7 +29,7 @@ func TestDeletedMountSource(t *testing.T) {
 		"a swapped symlink":     {"/gone", "/kept", false},
 	} {
 		m := &mountProbe{path: proc + tt.source, target: tt.target, stateDir: proc + "/state"}
-		root, _ := m.mountInfo(proc)
+		root, _ := m.mountInfo(newProcDir(proc))
 		if got := m.isDeleted(proc, root); got != tt.want {
 			t.Errorf("%s: deleted = %t, want %t", name, got, tt.want)
 		}
@@ -39,17 +39,17 @@ func TestDeletedMountSource(t *testing.T) {
 func TestMountProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := &mountProbe{pending: make(chan string, 1), since: time.Now()}
-		hung.check(0)
+		hung.check(procDir{})
 		if hung.failure != "" {
 			t.Errorf("reported immediately: %s", hung.failure)
 		}
 		time.Sleep(stall.Timeout)
-		hung.check(0)
+		hung.check(procDir{})
 		if hung.failure != "does not respond" {
 			t.Errorf("a hang: %q", hung.failure)
 		}
 		hung.pending <- ""
-		hung.check(0)
+		hung.check(procDir{})
 		if hung.failure != "" {
 			t.Errorf("after a response: %s", hung.failure)
 		}
@@ -70,11 +70,11 @@ func TestMountThatIsReadOnlyOnlyInTheContainer(t *testing.T) {
 	const readOnly = "has become read-only in the container"
 	for target, want := range map[string]string{"/data": readOnly, "/my logs/": readOnly, "/kept": "", "/other": ""} {
 		m := &mountProbe{path: proc, target: target, stateDir: proc}
-		if got := m.probe(proc); got != want {
+		if got := m.probe(newProcDir(proc)); got != want {
 			t.Errorf("%s: got %q, want %q", target, got, want)
 		}
 		m.mayRemount = true
-		if got := m.probe(proc); got != "" {
+		if got := m.probe(newProcDir(proc)); got != "" {
 			t.Errorf("%s, with CAP_SYS_ADMIN: %s", target, got)
 		}
 	}

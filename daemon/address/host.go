@@ -41,16 +41,16 @@ func ThisHost() (Host, error) {
 		return h, fmt.Errorf("list network interfaces: %w", err)
 	}
 	for _, i := range ifs {
-		// Skip the bridges of standalone containers, because each exists only while it has containers.
-		if ingress.IsBridge(i.Name) {
-			continue
-		}
 		if ingress.IsTunnel(i.Name) {
 			h.tunnels = true
 			continue
 		}
 		// Skip the veths of tasks to save time: each call of Addrs lists the addresses of all devices.
 		if ingress.IsTaskLink(i) {
+			continue
+		}
+		// Skip the bridges of standalone containers, because each exists only while it has containers.
+		if ingress.IsBridge(i.Name) {
 			continue
 		}
 		addrs, err := i.Addrs()

@@ -30,7 +30,7 @@ func limitGarbage(ctx context.Context) error {
 // tuneGC sets the garbage collector's target as a function of the live heap, until ctx is done.
 func tuneGC(ctx context.Context, percent func(liveBytes uint64) int) {
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for current, running := 0, true; running; running = wait.Sleep(ctx, heapCheckPeriod) {
+	for current, running := 0, true; running; running = wait.Sleep(ctx, wait.UntilTick(heapCheckPeriod)) {
 		metrics.Read(live)
 		if next := percent(live[0].Value.Uint64()); next != current {
 			current = next

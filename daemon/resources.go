@@ -45,7 +45,7 @@ func (r *runtime) victim(ctx context.Context, id string) finding.Victim {
 func tuneHost(ctx context.Context, r *runtime) error {
 	w := r.hostWatch
 	var raised, failed bool
-	for running := true; running; running = wait.Sleep(ctx, hostwatch.Period) {
+	for running := true; running; running = wait.Sleep(ctx, wait.UntilTick(hostwatch.Period)) {
 		if !raised {
 			raised = w.RaiseConntrackMax()
 		}

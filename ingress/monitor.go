@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// probeInterval is the minimum time between the starts of two rounds of probes.
+	// probeInterval is the time between the starts of two rounds of probes, unless a round takes longer.
 	probeInterval = 2 * time.Second
 	// maxReported limits the paths that a node reports, because each change of its findings is a raft write.
 	maxReported = 8
@@ -100,7 +100,7 @@ func (m *Monitor) Settings(ctx context.Context) error {
 func (m *Monitor) ping(ctx context.Context) {
 	p := m.plane
 	var tracker tunnel.Tracker
-	for start := time.Now(); wait.Sleep(ctx, probeInterval-time.Since(start)); {
+	for start := time.Now(); wait.Sleep(ctx, wait.UntilNextRound(start, probeInterval)); {
 		start = time.Now()
 		if p.mtu.Load() == 0 {
 			continue // there is no tunnel yet

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
@@ -89,15 +90,13 @@ func (r *imageReporter) run(ctx context.Context) error {
 		<-ctx.Done()
 		return nil
 	}
-	retry := time.NewTicker(imagesTimeout)
-	defer retry.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-r.images.Changed():
 			r.setDue()
-		case <-retry.C:
+		case <-time.After(wait.UntilTick(imagesTimeout)):
 		}
 		if r.takeDue() {
 			r.list(ctx)
@@ -108,7 +107,7 @@ func (r *imageReporter) run(ctx context.Context) error {
 func (r *imageReporter) list(ctx context.Context) {
 	list, err := r.storedImages(ctx)
 	if err != nil {
-		r.setDue() // the ticker tries again
+		r.setDue() // run tries again
 		return
 	}
 	r.mu.Lock()

@@ -28,6 +28,13 @@ func UntilTick(period time.Duration) time.Duration {
 	return now.Truncate(period).Add(period).Sub(now)
 }
 
+// UntilNextRound returns the time until the next round of a loop whose last round began at start. The period counts from
+// the whole second before start, so loops share their wake-ups as with [UntilTick]. Unlike there, a round that overruns
+// its period is followed immediately, and no interval is more than a second short.
+func UntilNextRound(start time.Time, period time.Duration) time.Duration {
+	return period - time.Since(start) - time.Duration(start.Nanosecond())
+}
+
 // Signal wakes a goroutine that receives from it. Create it with NewSignal.
 type Signal chan struct{}
 

@@ -56,7 +56,7 @@ func countLost(runDir string, lines int, cause string) {
 func WarnOfLoss(ctx context.Context, runDir string, log *slog.Logger) {
 	last, _ := Lost(runDir)
 	var lostAt time.Time
-	for wait.Sleep(ctx, lossPeriod) {
+	for wait.Sleep(ctx, wait.UntilTick(lossPeriod)) {
 		lines, cause := Lost(runDir)
 		if lines > last {
 			if time.Since(lostAt) > lossQuiet {

@@ -103,8 +103,6 @@ func (w *Watch) runAll(ctx context.Context, monitors []*monitor) {
 	<-ctx.Done()
 }
 
-// run starts probes on whole seconds, so that all checks share one wake-up. Waking an idle process costs more than most
-// probes.
 func (w *Watch) run(ctx context.Context, m *monitor) {
 	for failed := false; ctx.Err() == nil; {
 		start, period := time.Now(), cmp.Or(m.Period, Period)
@@ -114,7 +112,7 @@ func (w *Watch) run(ctx context.Context, m *monitor) {
 			period = min(period, Period)
 		}
 		failed = err != nil
-		wait.Sleep(ctx, period-time.Since(start)-time.Duration(start.Nanosecond()))
+		wait.Sleep(ctx, wait.UntilNextRound(start, period))
 	}
 	m.awaitIdle()
 }

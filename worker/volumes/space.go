@@ -35,7 +35,7 @@ func (l Local) StagingSpace(context.Context) error {
 func (s *Store) watchSpace(ctx context.Context) {
 	var measured []string
 	var free int64
-	for wait.Sleep(ctx, spacePeriod) {
+	for wait.Sleep(ctx, wait.UntilTick(spacePeriod)) {
 		var disk diskspace.Usage
 		names := s.needStaging()
 		if len(names) > 0 {

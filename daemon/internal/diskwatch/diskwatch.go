@@ -142,7 +142,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		for _, path := range w.cfg.Databases {
 			_ = preallocate(path) // best effort: the disk may be full, or may not support it
 		}
-		if !wait.Sleep(ctx, period) {
+		if !wait.Sleep(ctx, wait.UntilTick(period)) {
 			return nil
 		}
 	}

@@ -85,6 +85,10 @@ func (k *kube) helm() {
 	// Override the path of the chart's probes. Their default is /, which the test image does not serve.
 	install := []string{"demo", chart, "--wait", kubeTimeout, "--set=livenessProbe.httpGet.path=/quiet,readinessProbe.httpGet.path=/quiet"}
 	helm(`Creating`, "create", chart)
+	const class = "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: local-path}, provisioner: rancher.io/local-path}"
+	if err := os.WriteFile(filepath.Join(chart, "templates", "class.yaml"), []byte(class), 0o600); err != nil {
+		k.t.Fatal(err)
+	}
 	helm(`STATUS: deployed`, append([]string{"install", "--create-namespace", "--set-string=image.tag=1"}, install...)...)
 	serves("nginx:1")
 	helm(`REVISION: 2`, append([]string{"upgrade", "--set-string=image.tag=2"}, install...)...)

@@ -21,6 +21,8 @@ type Entry struct {
 	Version Version
 	// Row is the object's row in a table, without the object.
 	Row metav1.TableRow
+	// IsProvided is true if the object exists without a document.
+	IsProvided bool
 
 	labels labels.Set
 	// fields are the values of the resource's selectable fields.

@@ -200,7 +200,9 @@ func (c *Cache) encode(ch view.Change, before *Entry, version Version) *Entry {
 		c.log.Error("cannot show an object", "error", err)
 		return before
 	}
-	if _, written := c.state.Stored(ch.Key); before != nil && written <= before.Version.Index() && bytes.Equal(before.body, after.body) {
+	stored, written := c.state.Stored(ch.Key)
+	after.IsProvided = stored == nil && view.IsProvided(ch.Key)
+	if before != nil && written <= before.Version.Index() && bytes.Equal(before.body, after.body) {
 		return before
 	}
 	return after

@@ -18,6 +18,9 @@ import (
 
 // Query selects objects of one resource.
 type Query struct {
+	// OmitsProvided excludes the objects that exist without a document.
+	OmitsProvided bool
+
 	resource string
 	// namespace is empty for all namespaces.
 	namespace string
@@ -64,6 +67,9 @@ func (q Query) covers(e *Entry) bool {
 // matches reports whether the query selects e, which may be nil.
 func (q Query) matches(e *Entry) bool {
 	if e == nil || !q.covers(e) || q.labels != nil && !q.labels.Matches(e.labels) {
+		return false
+	}
+	if q.OmitsProvided && e.IsProvided {
 		return false
 	}
 	return !slices.ContainsFunc(q.fields, func(f fields.Requirement) bool {

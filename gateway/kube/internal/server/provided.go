@@ -20,15 +20,10 @@ func (t *transaction) isProvidedClass() bool {
 	return t.isProvided() && t.key.Resource == kinds.StorageClasses
 }
 
-// isHiddenFromHelm reports whether Helm requests the built-in class local-path. Helm refuses to install a chart if one of
-// its objects exists outside the release, and a chart may define that class.
-func (s *Server) isHiddenFromHelm(r *request) bool {
-	if r.resource.Plural != kinds.StorageClasses || !strings.Contains(strings.ToLower(r.UserAgent()), "helm") {
-		return false
-	}
-	var stored kinds.Object
-	s.cache.Read(func(state cache.Snapshot) { stored, _ = state.Stored(r.key()) })
-	return stored == nil && view.IsProvided(r.key())
+// omitsProvided reports whether the request must not see the built-in class local-path. A chart may define that class.
+// Helm would refuse to install it, and would wait forever for its deletion.
+func (r *request) omitsProvided() bool {
+	return r.resource.Plural == kinds.StorageClasses && strings.Contains(strings.ToLower(r.UserAgent()), "helm")
 }
 
 // skipProvided accepts a write of a provided object, and changes nothing. Kubernetes accepts such a write and then

@@ -270,7 +270,12 @@ func TestHelmDoesNotFindTheBuiltinLocalPath(t *testing.T) {
 			helm.expect("GET "+classes+"/muster", "", 200)
 			helm.create(classes, strings.Replace(retainingClass, "keep", "local-path", 1))
 			helm.expect("GET "+class, "", 200, `"reclaimPolicy":"Retain"`)
+			watch := helm.expect("GET "+classes+"?watch=1", "", 200, "local-path")
 			helm.expect("DELETE "+class, "", 200)
+			helm.expect("GET "+classes, "", 200, "!local-path")
+			if !strings.Contains(watch.Body.String(), `"DELETED"`) {
+				t.Errorf("the watch of %s has no deletion: %s", agent, watch.Body)
+			}
 		}
 	})
 }

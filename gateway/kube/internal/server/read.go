@@ -19,7 +19,7 @@ import (
 
 func (s *Server) get(r *request) error {
 	entry := s.cache.Get(r.key())
-	if entry == nil || s.isHiddenFromHelm(r) {
+	if entry == nil || entry.IsProvided && r.omitsProvided() {
 		return apierrors.NewNotFound(r.resource.GroupResource(), r.name)
 	}
 	return r.respond(http.StatusOK, entry)
@@ -68,6 +68,7 @@ func parseSelection(r *request) (*selection, error) {
 		sel.FieldSelector, _ = sel.FieldSelector.Transform(coreEventField) // coreEventField never fails
 	}
 	sel.query, err = cache.NewQuery(r.resource.Stored(), r.namespace, sel.LabelSelector, sel.FieldSelector)
+	sel.query.OmitsProvided = r.omitsProvided()
 	return &sel, err
 }
 

@@ -155,3 +155,16 @@ func TestDamagedKeyringChangesNoKey(t *testing.T) {
 		}
 	}
 }
+
+func TestRotationKeepsTheKeyringReadable(t *testing.T) {
+	const sizeLimit = 32 << 10
+	keys := newTestKeys(t)
+	dir, path := keys.release(t, "old new", ""), t.TempDir()+"/key"
+	copies := (sizeLimit - len(keys.keyring("old"))) / len(keys.keyring("own"))
+	stored := keys.keyring(strings.Repeat("own ", copies) + "old")
+	must(t, os.WriteFile(path, stored, 0o600))
+	err := KeyUpdate{Keyring: dir + "/release-keyring.asc"}.File(t.Context(), path, io.Discard)
+	if got, _ := os.ReadFile(path); err == nil || !strings.Contains(err.Error(), "add the keys") || !bytes.Equal(got, stored) {
+		t.Errorf("the keyring grew from %d to %d bytes: %v", len(stored), len(got), err)
+	}
+}

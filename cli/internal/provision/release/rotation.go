@@ -88,9 +88,13 @@ func (r *Rotation) Apply(stored *Keyring, installed ...string) (*Keyring, error)
 	if slices.EqualFunc(next, stored.Keys, Key.Equal) {
 		return stored, nil
 	}
-	keyring := &Keyring{Keys: next}
+	var binary []byte
 	for _, k := range next {
-		keyring.Binary = append(keyring.Binary, k.Binary...)
+		binary = append(binary, k.Binary...)
+	}
+	keyring, err := ParseKeyring(binary) // the next upgrade must be able to read it
+	if err != nil {
+		return nil, fmt.Errorf("add the keys of muster %s: the result %w", r.version, err)
 	}
 	return keyring, nil
 }

@@ -349,7 +349,7 @@ type InitClusterRequest struct {
 	// default_addr_pools are the CIDRs from which the cluster's subnets are allocated, in order. If an address family
 	// has no pool, the default from spec.AddrPools applies.
 	DefaultAddrPools []string `protobuf:"bytes,7,rep,name=default_addr_pools,json=defaultAddrPools,proto3" json:"default_addr_pools,omitempty"`
-	// force_new_cluster keeps the state on disk and drops the other managers.
+	// force_new_cluster keeps the state on disk and drops the other managers. It has no effect without a cluster.
 	ForceNewCluster bool `protobuf:"varint,8,opt,name=force_new_cluster,json=forceNewCluster,proto3" json:"force_new_cluster,omitempty"`
 	// default_addr_pool_mask_length is the prefix length of each allocated IPv4 subnet, at most 29. 0 means 24.
 	// IPv6 subnets are always /64.

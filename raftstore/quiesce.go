@@ -74,11 +74,10 @@ func (q *quiescence) delay(id raft.ServerID, message *raft.AppendEntriesRequest)
 	}
 }
 
-// awaitHeartbeats triggers a round of heartbeats, which are not delayed, and waits until a quorum has responded.
-func (q *quiescence) awaitHeartbeats(r *raft.Raft) error {
+// releaseHeartbeats lets all heartbeats pass without delay, until done is called.
+func (q *quiescence) releaseHeartbeats() (done func()) {
 	q.addWaiters(1)
-	defer q.addWaiters(-1)
-	return r.VerifyLeader().Error()
+	return func() { q.addWaiters(-1) }
 }
 
 func (q *quiescence) addWaiters(n int) {

@@ -123,8 +123,9 @@ func (g *Group) TransferLeadership(ctx context.Context, candidates ...string) er
 // the commit index stops advancing, so that member appears up to date.
 func (g *Group) probe(ctx context.Context, op string, check func(responded map[string]bool) error) error {
 	s := g.store
+	defer s.observedTransport.quiet.releaseHeartbeats()()
 	start, last := time.Now(), s.raft.LastIndex()
-	if err := s.call(ctx, op, func(context.Context) error { return s.observedTransport.quiet.awaitHeartbeats(s.raft) }); err != nil {
+	if err := s.call(ctx, op, func(context.Context) error { return s.raft.VerifyLeader().Error() }); err != nil {
 		return err
 	}
 	delays := wait.Exact(responsePollInterval, catchUpPoll)

@@ -20,6 +20,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 	if s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term && s.observedTransport.acks.quorum(s.Members(), s.id, ack{term, read}) {
 		return nil // the only voter needs neither a round trip nor its disk
 	}
+	defer s.observedTransport.quiet.releaseHeartbeats()()
 	return s.call(ctx, "verify leadership", func(ctx context.Context) error {
 		for ctx.Err() == nil {
 			if s.raft.State() != raft.Leader || s.raft.CurrentTerm() != term {
@@ -30,7 +31,7 @@ func (s *Store) VerifyLeader(ctx context.Context) error {
 			}
 			// This call only triggers heartbeats and waits for some responses. Its success proves nothing, because raft
 			// also counts responses from non-voters and responses to heartbeats sent before the read.
-			if err := s.observedTransport.quiet.awaitHeartbeats(s.raft); err != nil {
+			if err := s.raft.VerifyLeader().Error(); err != nil {
 				return err
 			}
 		}

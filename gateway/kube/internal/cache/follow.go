@@ -202,7 +202,8 @@ func (c *Cache) encode(ch view.Change, before *Entry, version Version) *Entry {
 	}
 	stored, written := c.state.Stored(ch.Key)
 	after.IsProvided = stored == nil && view.IsProvided(ch.Key)
-	if before != nil && written <= before.Version.Index() && bytes.Equal(before.body, after.body) {
+	hasSameDocument := before != nil && written <= before.Version.Index() && before.IsProvided == after.IsProvided
+	if hasSameDocument && bytes.Equal(before.body, after.body) {
 		return before
 	}
 	return after

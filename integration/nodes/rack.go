@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -32,7 +33,8 @@ type Config struct {
 	// Dir is the parent of the nodes' directories; by default a new temporary directory. Keep it
 	// below 25 characters, because containerd rejects a socket directory longer than 42.
 	Dir string
-	// Bin is the directory of muster, containerd, its shim and runc; by default the repository's bin.
+	// Bin is the directory of muster, containerd, its shim and runc; by default $MUSTER_TEST_BIN, or else the
+	// repository's bin.
 	Bin string
 	// Keep leaves the rack running when the test or program ends; see Attach.
 	Keep bool
@@ -167,7 +169,7 @@ func claimFor(config Config) (*claim, error) {
 
 func newRack(t T, config Config, c *claim) *Rack {
 	if config.Bin == "" {
-		config.Bin = filepath.Join(checkout.Dir(), "bin")
+		config.Bin = cmp.Or(os.Getenv("MUSTER_TEST_BIN"), filepath.Join(checkout.Dir(), "bin"))
 	}
 	if config.Command == nil {
 		config.Command = DaemonCommand

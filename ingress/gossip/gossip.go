@@ -111,7 +111,7 @@ func New(cfg Config) (*Gossip, error) {
 func (g *Gossip) Run(ctx context.Context) error {
 	self := &delegate{meta: g.cfg.Meta}
 	config := g.config(self)
-	list, err := g.create(config)
+	list, err := g.create(ctx, config)
 	if err != nil {
 		return fmt.Errorf("listen for gossip on %s: %w", net.JoinHostPort(g.cfg.BindAddr, strconv.Itoa(g.cfg.BindPort)), err)
 	}
@@ -129,7 +129,7 @@ func (g *Gossip) Run(ctx context.Context) error {
 }
 
 // create starts listening on a transport that limits unauthenticated clients.
-func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
+func (g *Gossip) create(ctx context.Context, c *memberlist.Config) (*memberlist.Memberlist, error) {
 	inner := c.Transport
 	if inner == nil {
 		var err error
@@ -139,7 +139,7 @@ func (g *Gossip) create(c *memberlist.Config) (*memberlist.Memberlist, error) {
 		}
 	}
 	c.Transport = limitTransport(inner, func() int { return max(len(g.view.members()), len(g.cfg.Seeds())) })
-	time.Sleep(wait.UntilTick(gossipInterval)) // Create starts the tickers
+	wait.Sleep(ctx, wait.UntilTick(gossipInterval)) // Create starts the tickers
 	list, err := memberlist.Create(c)
 	if err != nil {
 		return nil, errors.Join(err, c.Transport.Shutdown())

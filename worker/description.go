@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"sync"
@@ -42,29 +43,37 @@ type describer struct {
 func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, registerTimeout)
 	defer cancel()
-	desc, err := d.current(ctx)
+	desc, err := d.describe(ctx)
 	if err != nil {
 		return nil, err
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.sent, d.pendingReport = desc, nil
-	return desc, nil
+	d.sent, d.pendingReport = d.withShutdown(desc), nil
+	return d.sent, nil
 }
 
-// current returns the node's current description.
-func (d *describer) current(ctx context.Context) (*clusterpb.NodeDescription, error) {
-	desc, err := d.describe(ctx)
-	if err != nil {
-		return nil, err
+// announceShutdown makes the next report state that the host is shutting down. It does not describe the node again,
+// because a node without tasks disconnects at once.
+func (d *describer) announceShutdown() {
+	d.mu.Lock()
+	d.stopping.set()
+	if d.sent != nil {
+		d.pendingReport = d.withShutdown(cmp.Or(d.pendingReport, d.sent))
 	}
+	d.mu.Unlock()
+	d.changed()
+}
+
+// withShutdown returns desc, marked if the host is shutting down. The caller holds mu.
+func (d *describer) withShutdown(desc *clusterpb.NodeDescription) *clusterpb.NodeDescription {
 	select {
 	case <-d.stopping.closed:
 		desc = proto.CloneOf(desc)
 		desc.Stopping = true
 	default:
 	}
-	return desc, nil
+	return desc
 }
 
 // take returns the pending description update, or nil.
@@ -82,7 +91,6 @@ func (d *describer) take() *clusterpb.NodeDescription {
 func (d *describer) run(ctx context.Context) error {
 	ticker := time.NewTicker(describePeriod)
 	defer ticker.Stop()
-	stopping := d.stopping.closed
 	var renewed <-chan struct{}
 	if d.renewed != nil {
 		renewed = d.renewed()
@@ -95,8 +103,6 @@ func (d *describer) run(ctx context.Context) error {
 		case <-d.conditionsChanged:
 		case <-renewed:
 			renewed = d.renewed()
-		case <-stopping:
-			stopping = nil
 		}
 		d.checkChanged(ctx)
 	}
@@ -107,12 +113,13 @@ func (d *describer) run(ctx context.Context) error {
 func (d *describer) checkChanged(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	desc, err := d.current(ctx)
+	desc, err := d.describe(ctx)
 	if err != nil {
 		d.log.WarnContext(ctx, "cannot describe this node", "err", err)
 		return
 	}
 	d.mu.Lock()
+	desc = d.withShutdown(desc)
 	d.pendingReport = nil // a change may have been undone before it was sent
 	if d.sent != nil && !proto.Equal(d.sent, desc) {
 		d.pendingReport = desc

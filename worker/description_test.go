@@ -67,3 +67,24 @@ func TestDescriberReportsChanges(t *testing.T) {
 		}
 	})
 }
+
+// TestShutdownIsReportedAtOnce checks that the report does not wait for a new description, which may be slow or fail.
+func TestShutdownIsReportedAtOnce(t *testing.T) {
+	d := &describer{
+		describe: func(context.Context) (*clusterpb.NodeDescription, error) {
+			return &clusterpb.NodeDescription{Hostname: "w1"}, nil
+		},
+		stopping: newLatch(), changed: func() {},
+	}
+	if _, err := d.atRegistration(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	d.announceShutdown()
+	if got := d.take(); !got.GetStopping() || got.GetHostname() != "w1" {
+		t.Errorf("reported %v, want w1 as stopping", got)
+	}
+	d.checkChanged(t.Context())
+	if got := d.take(); got != nil {
+		t.Errorf("reported %v after the shutdown", got)
+	}
+}

@@ -27,7 +27,7 @@ const (
 // node's tasks, and the pods that stay have halted. It returns an error if ctx is done first, or if for managerTimeout
 // no manager is reachable and no task is stopping. The node keeps reporting the shutdown for the rest of this run.
 func (w *Worker) Evacuate(ctx context.Context) error {
-	w.describer.stopping.set()
+	w.describer.announceShutdown()
 	tick := time.NewTicker(evacuationPeriod)
 	defer tick.Stop()
 	start := time.Now()

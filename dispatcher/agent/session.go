@@ -41,6 +41,7 @@ func (c *connection) runSession(ctx context.Context, out *sender, in <-chan *dis
 		work, oldest := behind.next()
 		select {
 		case <-ctx.Done():
+			out.put(c.cfg.Handler.Outgoing()...) // the meaning of the Goodbye depends on the last description
 			return c.leave(context.WithoutCancel(ctx), out, in, done)
 		case err := <-done:
 			return fmt.Errorf("session with manager %s: %w", c.addr, err)

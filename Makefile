@@ -227,9 +227,9 @@ UNIT_CLASS ?= unit
 SHARDS ?= 1
 UNIT_TEST = $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS)
 
-.PHONY: unit unit-compile unit-packages unit-scenarios
+.PHONY: unit unit-compile unit-packages unit-scenarios unit-scenarios-0 unit-scenarios-1
 unit: unit-compile ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
-	@$(MAKE) --no-print-directory --jobs 2 unit-scenarios unit-packages
+	@$(MAKE) --no-print-directory --jobs 3 unit-scenarios-0 unit-scenarios-1 unit-packages
 
 # This fills Go's build cache, so that concurrent runs of "go test" do not compile the same packages.
 unit-compile:
@@ -238,9 +238,14 @@ unit-compile:
 unit-packages:
 	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS)) | xargs -r $(UNIT_TEST))
 
-unit-scenarios:
-	@echo "go test $(IN_PROCESS), one of $(SHARDS) shards"
-	@tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); $(UNIT_TEST) -run "$$tests" $(IN_PROCESS)
+# A scenario on the fake clock gains little from a second thread, so the two halves run in processes of one thread each.
+unit-scenarios: unit-scenarios-0 unit-scenarios-1
+unit-scenarios-0: OTHER_HALF := Test[^A-N]
+unit-scenarios-1: OTHER_HALF := Test[A-N]|Example|Fuzz
+unit-scenarios-0 unit-scenarios-1:
+	@echo "go test $(IN_PROCESS), half of one of $(SHARDS) shards"
+	@tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); \
+		$(UNIT_TEST) -p 1 -cpu 1 -run "$$tests" -skip '^(TestBulk|TestSeeded|$(OTHER_HALF))' $(IN_PROCESS)
 
 # Go's test cache cannot detect a change of the kernel or of a program.
 .PHONY: host-packages

@@ -239,7 +239,9 @@ unit-packages:
 	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS)) | xargs -r $(UNIT_TEST))
 
 # A scenario on the fake clock gains little from a second thread, so the two halves run in processes of one thread each.
-unit-scenarios: unit-scenarios-0 unit-scenarios-1
+unit-scenarios:
+	@$(MAKE) --no-print-directory --jobs 2 unit-scenarios-0 unit-scenarios-1
+
 unit-scenarios-0: OTHER_HALF := Test[^A-N]
 unit-scenarios-1: OTHER_HALF := Test[A-N]|Example|Fuzz
 unit-scenarios-0 unit-scenarios-1:

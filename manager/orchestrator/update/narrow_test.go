@@ -63,8 +63,8 @@ func objectOf(s *state.State, ref state.Ref) (m proto.Message) {
 
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
-// TestSeededMarksChangeNoPlan runs rollouts with random settings and faults. After each step, a controller that has marked
-// slots must plan the same changes and the same delay as a new controller.
+// TestSeededMarksChangeNoPlan runs rollouts with random settings and faults. After each step, a controller that has
+// marked slots must plan the same changes and the same delay as a new controller.
 func TestSeededMarksChangeNoPlan(t *testing.T) {
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -114,6 +114,7 @@ func (t *term) serve(str stream, nodeID string) error {
 	s := newSession(nodeID, by)
 	s.format, s.meshDigest, s.taskHashes = format.Of(t.cfg.Store.State().Cluster()), reg.GetMeshDigest(), reg.GetTaskHashes()
 	s.acceptsPatches = reg.GetAcceptsPatches()
+	s.stopping = reg.GetDescription().GetStopping()
 	if err := t.register(ctx, nodeID, reg, by); err != nil {
 		return err
 	}

@@ -345,3 +345,18 @@ func TestBlockedSendDoesNotDelayLeaderChange(t *testing.T) {
 		}
 	})
 }
+
+// TestGoodbyeOfAHostThatRegisteredDuringItsShutdown covers a node that reconnects while its host shuts down, and so
+// sends no separate description.
+func TestGoodbyeOfAHostThatRegisteredDuringItsShutdown(t *testing.T) {
+	run(t, func(c *cluster) {
+		c.propose(addNode("n1"))
+		w := c.openSession("n1", "m1")
+		reg := &dispatchpb.Register{Description: &clusterpb.NodeDescription{Hostname: "n1", Stopping: true}}
+		w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Register{Register: reg}})
+		w.send(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Goodbye{Goodbye: &dispatchpb.Goodbye{}}})
+		if took := c.until("n1 to be down", c.down("n1")); took > time.Second {
+			c.t.Errorf("n1 was down after %v, want no grace period", took)
+		}
+	})
+}

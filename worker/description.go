@@ -54,7 +54,7 @@ func (d *describer) atRegistration(ctx context.Context) (*clusterpb.NodeDescript
 }
 
 // announceShutdown makes the next report state that the host is shutting down. It does not describe the node again,
-// because a node without tasks disconnects at once.
+// because a node without tasks disconnects immediately.
 func (d *describer) announceShutdown() {
 	d.mu.Lock()
 	d.stopping.set()

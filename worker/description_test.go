@@ -68,8 +68,8 @@ func TestDescriberReportsChanges(t *testing.T) {
 	})
 }
 
-// TestShutdownIsReportedAtOnce checks that the report does not wait for a new description, which may be slow or fail.
-func TestShutdownIsReportedAtOnce(t *testing.T) {
+// TestShutdownIsReportedImmediately checks that the report does not wait for a new description, which may be slow.
+func TestShutdownIsReportedImmediately(t *testing.T) {
 	d := &describer{
 		describe: func(context.Context) (*clusterpb.NodeDescription, error) {
 			return &clusterpb.NodeDescription{Hostname: "w1"}, nil

@@ -19,7 +19,8 @@ type Handler interface {
 	// Connected is called when a manager accepts the session. The handler must resend every report that has not
 	// been confirmed by Recorded. conn is open until ctx is done.
 	Connected(ctx context.Context, conn grpc.ClientConnInterface)
-	// Outgoing returns the messages to send now, in order. It is called whenever Due is signaled.
+	// Outgoing returns the messages to send now, in order. It is called whenever Due is signaled, and before the
+	// Goodbye.
 	Outgoing() []*dispatchpb.SessionRequest
 	// Due is signaled when there may be messages to send.
 	Due() <-chan struct{}

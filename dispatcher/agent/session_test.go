@@ -429,3 +429,23 @@ func TestGoodbye(t *testing.T) {
 		})
 	})
 }
+
+// neverDue is a handler whose messages are still pending when the daemon stops.
+type neverDue struct{ *dispatchertest.Worker }
+
+func (neverDue) Due() <-chan struct{} { return nil }
+
+func TestPendingMessagesPrecedeTheGoodbye(t *testing.T) {
+	runScene(t, func(s *scene) {
+		m1 := &manager{}
+		defer s.manager("m1", m1)()
+		stop := s.run(func(cfg *agent.Config) { cfg.Handler = neverDue{s.node} }, "m1")
+		time.Sleep(100 * time.Millisecond)
+		s.node.Say(&dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Images{Images: &dispatchpb.ReportImages{}}})
+		stop()
+		_, _, received := m1.view()
+		if n := len(received); n < 2 || received[n-2].GetImages() == nil || received[n-1].GetGoodbye() == nil {
+			t.Errorf("received %v, want the images and then the Goodbye", received)
+		}
+	})
+}

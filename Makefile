@@ -225,7 +225,8 @@ check-timed: unit-scenarios short-soak test-vm-short other-scenarios race-packag
 UNIT_CLASS ?= unit
 # The scenarios of the in-process cluster can be limited to one of SHARDS shards.
 SHARDS ?= 1
-UNIT_TEST = $(GO_TEST) -short -timeout 30m -skip '^Test(Bulk|Seeded)' $(UNIT_FLAGS)
+UNIT_SKIP := TestBulk|TestSeeded
+UNIT_TEST = $(GO_TEST) -short -timeout 30m -skip '^($(UNIT_SKIP))'
 
 .PHONY: unit unit-compile unit-packages unit-scenarios unit-scenarios-0 unit-scenarios-1
 unit: unit-compile ## Run the unit tests that need only Go: no root, no system packages, no container runtime.
@@ -236,18 +237,18 @@ unit-compile:
 	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | xargs -r nice -n 19 go list -test -export $(QUICK_TOOLS) >/dev/null)
 
 unit-packages:
-	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS)) | xargs -r $(UNIT_TEST))
+	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS)) | xargs -r $(UNIT_TEST) $(UNIT_FLAGS))
 
 # A scenario on the fake clock gains little from a second thread, so the two halves run in processes of one thread each.
 unit-scenarios:
 	@$(MAKE) --no-print-directory --jobs 2 unit-scenarios-0 unit-scenarios-1
 
-unit-scenarios-0: OTHER_HALF := Test[^A-N]
-unit-scenarios-1: OTHER_HALF := Test[A-N]|Example|Fuzz
+unit-scenarios-0: UNIT_SKIP := $(UNIT_SKIP)|Test[^A-N]
+unit-scenarios-1: UNIT_SKIP := $(UNIT_SKIP)|Test[A-N]|Example|Fuzz
 unit-scenarios-0 unit-scenarios-1:
 	@echo "go test $(IN_PROCESS), half of one of $(SHARDS) shards"
 	@tests=$$(tools/test-shard $(SHARDS) $(IN_PROCESS)); \
-		$(UNIT_TEST) -p 1 -cpu 1 -run "$$tests" -skip '^(TestBulk|TestSeeded|$(OTHER_HALF))' $(IN_PROCESS)
+		$(UNIT_TEST) -p 1 -cpu 1 -run "$$tests" $(UNIT_FLAGS) $(IN_PROCESS)
 
 # Go's test cache cannot detect a change of the kernel or of a program.
 .PHONY: host-packages

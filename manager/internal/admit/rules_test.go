@@ -297,10 +297,19 @@ func (s scene) do(lines ...string) {
 	}
 }
 
-func TestEachRuleThroughEachWriter(t *testing.T) {
+func TestEachRuleHasARow(t *testing.T) {
 	missing := admit.Codes()
 	for _, row := range rows {
 		missing = slices.DeleteFunc(missing, func(c admit.Code) bool { return c == row.code })
+	}
+	if len(missing) > 0 {
+		t.Errorf("these rules have no row: %q", missing)
+	}
+}
+
+// TestBulkEachRuleThroughEachWriter starts a cluster for each writer of each row.
+func TestBulkEachRuleThroughEachWriter(t *testing.T) {
+	for _, row := range rows {
 		for name := range strings.FieldsSeq(row.writers) {
 			name, silent := strings.CutPrefix(name, "!")
 			t.Run(string(row.code)+"/"+name, func(t *testing.T) {
@@ -323,9 +332,6 @@ func TestEachRuleThroughEachWriter(t *testing.T) {
 				})
 			})
 		}
-	}
-	if len(missing) > 0 {
-		t.Errorf("these rules have no row: %q", missing)
 	}
 }
 

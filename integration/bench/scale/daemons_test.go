@@ -2,6 +2,7 @@ package scale
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"os"
 	"slices"
@@ -15,10 +16,13 @@ import (
 
 const electedMessage = "this manager is now the leader"
 
+var daemonCount = flag.Int("daemons", 100, "the number of daemons in HundredDaemons, including its three managers")
+
 // BenchmarkHundredDaemons joins 100 real daemons one after another, and then calls a global service on each.
 // With -short, it only joins them.
 func BenchmarkHundredDaemons(b *testing.B) {
-	const size, managers = 100, 3
+	const managers = 3
+	size := max(*daemonCount, managers)
 	c := fleet.Make(nodes.Build(b, nodes.Config{Nodes: managers, Spare: size - managers, Flags: []string{largeCluster}}), b, managers)
 	first := c.Nodes[0]
 	elections := func() (n int) {

@@ -18,7 +18,7 @@ const electedMessage = "this manager is now the leader"
 
 var daemonCount = flag.Int("daemons", 100, "the number of daemons in HundredDaemons, including its three managers")
 
-// BenchmarkHundredDaemons joins 100 real daemons one after another, and then calls a global service on each.
+// BenchmarkHundredDaemons joins real daemons one after another, and then calls a global service on each.
 // With -short, it only joins them.
 func BenchmarkHundredDaemons(b *testing.B) {
 	const managers = 3

@@ -3,59 +3,118 @@ package plan
 import (
 	"crypto/sha256"
 	"crypto/subtle"
+	"strconv"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/muster/muster/internal/protocopy"
+	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
-// meshDigest is the XOR of the hashes of a mesh's entries, so a change costs only the hashes of the changed entries.
+// meshDigest is the XOR of the hashes of a mesh's parts, so a change costs only the hashes of the changed parts. A part
+// is an entry, or one endpoint of a port or a service.
 type meshDigest [sha256.Size]byte
 
-// updateDigest sets the digest and the hashes of m, which was derived from old.
+// updateDigest sets the digest of m, which was derived from old.
 func (m *mesh) updateDigest(old *mesh) {
 	sum, d := old.digest, m.since(old)
 	for _, p := range d.peers {
-		sum.toggle(old.peers[p.GetId()], p)
+		sum.toggle("", old.peers[p.GetId()], p)
 	}
 	for _, id := range d.gonePeers {
-		sum.toggle(old.peers[id])
+		sum.toggle("", old.peers[id])
 	}
 	for _, name := range m.hosts.Since(old.hosts) {
-		sum.toggle(old.hosts.Get(name), m.hosts.Get(name))
+		sum.toggle("", old.hosts.Get(name), m.hosts.Get(name))
 	}
-	hashes := make(map[string]meshDigest)
 	for _, key := range m.ports.Since(old.ports) {
-		hashes[key] = digestOf(owner(m.ports.Get(key)))
+		before, now := owner(old.ports.Get(key)), owner(m.ports.Get(key))
+		sum.toggle(key, barePort(before), barePort(now))
+		replaceEndpoints(&sum, key, before.GetEndpoints(), now.GetEndpoints())
 	}
 	for _, id := range m.services.Since(old.services) {
-		hashes[id] = digestOf(m.services.Get(id)...)
-	}
-	var gone []string
-	for key, hash := range hashes {
-		sum.xor(old.hashes.Get(key))
-		sum.xor(hash)
-		if hash == (meshDigest{}) {
-			gone = append(gone, key)
+		oldEntries, entries := old.services.Get(id), m.services.Get(id)
+		for i := range max(len(oldEntries), len(entries)) {
+			key, before, now := id+"/"+strconv.Itoa(i), entryAt(oldEntries, i), entryAt(entries, i)
+			sum.toggle(key, bareService(before), bareService(now))
+			replaceEndpoints(&sum, key, before.GetEndpoints(), now.GetEndpoints())
 		}
 	}
-	m.digest, m.hashes = sum, old.hashes.With(hashes, gone...)
+	m.digest = sum
 }
 
-func digestOf[M proto.Message](entries ...M) (d meshDigest) {
-	for _, e := range entries {
-		d.toggle(e)
+// entryAt returns nil if the list is too short.
+func entryAt[E proto.Message](list []E, i int) (entry E) {
+	if i < len(list) {
+		entry = list[i]
 	}
-	return d
+	return entry
 }
 
-func (d *meshDigest) xor(other meshDigest) { subtle.XORBytes(d[:], d[:], other[:]) }
+// barePort returns an entry, which may be nil, without its endpoints.
+func barePort(p *dispatchpb.MeshPort) *dispatchpb.MeshPort {
+	if p != nil {
+		p = protocopy.Shallow(p)
+		p.Endpoints = nil
+	}
+	return p
+}
 
-// toggle adds entries to the digest, or removes them if they are in it. It ignores nil entries.
-func (d *meshDigest) toggle(entries ...proto.Message) {
-	for _, e := range entries {
-		if m := e.ProtoReflect(); m.IsValid() {
+// bareService is like barePort.
+func bareService(s *dispatchpb.MeshService) *dispatchpb.MeshService {
+	if s != nil {
+		s = protocopy.Shallow(s)
+		s.Endpoints = nil
+	}
+	return s
+}
+
+// replaceEndpoints replaces an entry's endpoints in the digest. Of lists that are sorted by task ID, it hashes only the
+// differences.
+func replaceEndpoints[E taskEndpoint](d *meshDigest, key string, before, now []E) {
+	before = toggleUnsorted(d, key, before)
+	now = toggleUnsorted(d, key, now)
+	for len(before) > 0 || len(now) > 0 {
+		a, b := entryAt(before, 0), entryAt(now, 0)
+		isOldFirst := len(now) == 0 || len(before) > 0 && a.GetTaskId() <= b.GetTaskId()
+		switch {
+		case proto.Equal(a, b):
+			before, now = before[1:], now[1:]
+		case isOldFirst:
+			d.toggle(key, a)
+			before = before[1:]
+		default:
+			d.toggle(key, b)
+			now = now[1:]
+		}
+	}
+}
+
+// toggleUnsorted returns a list whose task IDs are unique and sorted. It hashes any other list with its positions and
+// returns nil, because patches depend on the order, and equal endpoints would cancel each other.
+func toggleUnsorted[E taskEndpoint](d *meshDigest, key string, list []E) (sorted []E) {
+	isSorted := true
+	for i := 1; i < len(list) && isSorted; i++ {
+		isSorted = list[i-1].GetTaskId() < list[i].GetTaskId()
+	}
+	if isSorted {
+		return list
+	}
+	for i, e := range list {
+		d.toggle(key+"#"+strconv.Itoa(i), e)
+	}
+	return nil
+}
+
+// toggle adds parts to the digest, or removes them if they are in it. The prefix distinguishes equal parts. It ignores
+// nil parts.
+func (d *meshDigest) toggle(prefix string, parts ...proto.Message) {
+	for _, p := range parts {
+		if m := p.ProtoReflect(); m.IsValid() {
 			// Ignore the error, because an entry that cannot be encoded never reaches a node.
-			data, _ := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte(m.Descriptor().Name()), e)
-			d.xor(sha256.Sum256(data))
+			data, _ := proto.MarshalOptions{Deterministic: true}.MarshalAppend([]byte(prefix+"\x00"+string(m.Descriptor().Name())), p)
+			hash := sha256.Sum256(data)
+			subtle.XORBytes(d[:], d[:], hash[:])
 		}
 	}
 }

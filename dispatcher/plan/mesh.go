@@ -15,8 +15,6 @@ type mesh struct {
 	serial uint64
 	// digest identifies the content across terms.
 	digest meshDigest
-	// hashes holds the part of the digest for each key of ports and services, so that a large entry is hashed only once.
-	hashes sharded.Map[meshDigest]
 
 	peers map[string]*dispatchpb.Peer
 

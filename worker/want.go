@@ -197,11 +197,12 @@ func Attachments(list []*clusterpb.Attachment) (attachments []ingress.Attachment
 }
 
 func endpoint(addresses []string, target uint32) (e ingress.Endpoint) {
-	for _, a := range parseAddrs(addresses) {
-		if at := netip.AddrPortFrom(a, uint16(target)); a.Is4() {
-			e.Addr4 = at
-		} else {
-			e.Addr6 = at
+	for _, s := range addresses {
+		switch a := parseAddr(s); {
+		case a.Is4():
+			e.Addr4 = netip.AddrPortFrom(a, uint16(target))
+		case a.Is6():
+			e.Addr6 = netip.AddrPortFrom(a, uint16(target))
 		}
 	}
 	return e

@@ -70,10 +70,16 @@ func bareService(s *dispatchpb.MeshService) *dispatchpb.MeshService {
 }
 
 // replaceEndpoints replaces an entry's endpoints in the digest. Of lists that are sorted by task ID, it hashes only the
-// differences.
+// differences. Any other list is hashed in full.
 func replaceEndpoints[E taskEndpoint](d *meshDigest, key string, before, now []E) {
-	before = toggleUnsorted(d, key, before)
-	now = toggleUnsorted(d, key, now)
+	if !isSortedByTask(before) {
+		toggleWithPositions(d, key, before)
+		before = nil
+	}
+	if !isSortedByTask(now) {
+		toggleWithPositions(d, key, now)
+		now = nil
+	}
 	for len(before) > 0 || len(now) > 0 {
 		a, b := entryAt(before, 0), entryAt(now, 0)
 		isOldFirst := len(now) == 0 || len(before) > 0 && a.GetTaskId() <= b.GetTaskId()
@@ -90,20 +96,22 @@ func replaceEndpoints[E taskEndpoint](d *meshDigest, key string, before, now []E
 	}
 }
 
-// toggleUnsorted returns a list whose task IDs are unique and sorted. It hashes any other list with its positions and
-// returns nil, because patches depend on the order, and equal endpoints would cancel each other.
-func toggleUnsorted[E taskEndpoint](d *meshDigest, key string, list []E) (sorted []E) {
-	isSorted := true
-	for i := 1; i < len(list) && isSorted; i++ {
-		isSorted = list[i-1].GetTaskId() < list[i].GetTaskId()
+// isSortedByTask reports whether the task IDs are unique and ascending.
+func isSortedByTask[E taskEndpoint](list []E) bool {
+	for i := 1; i < len(list); i++ {
+		if list[i-1].GetTaskId() >= list[i].GetTaskId() {
+			return false
+		}
 	}
-	if isSorted {
-		return list
-	}
+	return true
+}
+
+// toggleWithPositions toggles each endpoint together with its position, because patches depend on the order, and equal
+// endpoints would cancel each other.
+func toggleWithPositions[E taskEndpoint](d *meshDigest, key string, list []E) {
 	for i, e := range list {
 		d.toggle(key+"#"+strconv.Itoa(i), e)
 	}
-	return nil
 }
 
 // toggle adds parts to the digest, or removes them if they are in it. The prefix distinguishes equal parts. It ignores

@@ -22,7 +22,10 @@ var daemonCount = flag.Int("daemons", 100, "the number of daemons in HundredDaem
 // With -short, it only joins them.
 func BenchmarkHundredDaemons(b *testing.B) {
 	const managers = 3
-	size := max(*daemonCount, managers)
+	size := *daemonCount
+	if size < managers {
+		b.Fatalf("-daemons must be at least %d, the number of managers", managers)
+	}
 	c := fleet.Make(nodes.Build(b, nodes.Config{Nodes: managers, Spare: size - managers, Flags: []string{largeCluster}}), b, managers)
 	first := c.Nodes[0]
 	elections := func() (n int) {

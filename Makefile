@@ -187,6 +187,7 @@ figures: ## Print the sizes of files, functions, types and packages, and the sha
 # A test's name and package determine which target runs it; see "Test classes" in CONTRIBUTING.md.
 PACKAGES := $(CURDIR)/tools/test-packages
 IN_PROCESS := ./integration ./integration/dashboard ./integration/faults
+WITHOUT_IN_PROCESS := sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS))
 
 # If TEST_RESULTS names a directory, each run of "go test" leaves its events there, as JSON.
 ifdef TEST_RESULTS
@@ -216,9 +217,9 @@ check-inputs: setup-tests build $(PACKERS)
 
 # These checks do not depend on real time, so they pass however little CPU they get.
 check-untimed: SHARDS := 8
-check-untimed: race-compile race-cluster proto-check compat lint
+check-untimed: race-compile race-cluster bulk-cluster proto-check compat lint
 
-check-timed: unit-scenarios short-soak test-vm-short other-scenarios race-packages bulk
+check-timed: unit-scenarios short-soak test-vm-short other-scenarios race-packages bulk-packages
 
 # Under -short, a test that needs anything from the host skips itself. "go test -short -v" prints the reasons.
 # CI sets UNIT_CLASS to portable, because host-packages runs all tests of the other packages.
@@ -237,7 +238,7 @@ unit-compile:
 	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | xargs -r nice -n 19 go list -test -export $(QUICK_TOOLS) >/dev/null)
 
 unit-packages:
-	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | sed $(patsubst .%,-e '\|%$$|d',$(IN_PROCESS)) | xargs -r $(UNIT_TEST) $(UNIT_FLAGS))
+	$(call in_each_module,$(PACKAGES) $(UNIT_CLASS) | $(WITHOUT_IN_PROCESS) | xargs -r $(UNIT_TEST) $(UNIT_FLAGS))
 
 # A scenario on the fake clock gains little from a second thread, so the two halves run in processes of one thread each.
 unit-scenarios:
@@ -301,9 +302,17 @@ race-packages: setup-tests $(RUNTIME) $(BIN)/restic
 race-compile:
 	$(call in_each_module,$(PACKAGES) race | CGO_ENABLED=1 xargs -r go list -race $(QUICK_RACE) -test -export >/dev/null)
 
-.PHONY: bulk
-bulk: setup-tests $(RUNTIME) ## Run the largest and the seeded unit tests without the race detector.
-	$(call in_each_module,$(PACKAGES) bulk | xargs -r $(GO_TEST) -count=1 -timeout 20m -run '^Test(Bulk|Seeded)')
+BULK_TEST := $(GO_TEST) -count=1 -run '^Test(Bulk|Seeded)'
+
+.PHONY: bulk bulk-cluster bulk-packages
+bulk: bulk-cluster bulk-packages ## Run the largest and the seeded unit tests without the race detector.
+
+# These tests run on the fake clock. The timeout leaves room for a low priority.
+bulk-cluster:
+	$(BULK_TEST) -timeout 80m $(IN_PROCESS)
+
+bulk-packages: setup-tests $(RUNTIME)
+	$(call in_each_module,$(PACKAGES) bulk | $(WITHOUT_IN_PROCESS) | xargs -r $(BULK_TEST) -timeout 20m)
 
 # One package and three scenarios at a time: real nodes share one host, and a starved node looks like a failed one.
 ON_REAL_NODES := $(RUN_TESTS) -vet=off -ldflags '-s -w' -count=1 -p 1 -parallel 3 -timeout 60m

@@ -47,6 +47,9 @@ type Config struct {
 	// Sockets are the paths in RunDir on which the child listens once it is serving. If one of these sockets disappears
 	// after the child has started serving, the child is also restarted.
 	Sockets []string
+	// Starting, if set, reports whether the child is still starting. Such a child is stopped with SIGKILL instead of
+	// SIGTERM.
+	Starting func(ctx context.Context) bool
 	// FirstRestart is the initial restart backoff; 100 ms when 0.
 	FirstRestart time.Duration
 	// Succeed, if set, enables a graceful handover. A child with a different version or options keeps running alongside
@@ -267,7 +270,11 @@ func (c *Child) end(ctx context.Context, p *process, grace time.Duration) error 
 
 // kill stops a process with SIGTERM, then SIGKILL after grace.
 func (c *Child) kill(ctx context.Context, p *process, grace time.Duration) error {
-	if err := p.signal(syscall.SIGTERM); err != nil {
+	sig := syscall.SIGTERM
+	if c.cfg.Starting != nil && c.cfg.Starting(ctx) {
+		sig = syscall.SIGKILL
+	}
+	if err := p.signal(sig); err != nil {
 		return fmt.Errorf("stop %s: %w", c.cfg.Name, err)
 	}
 	graceCtx, cancel := context.WithTimeout(ctx, grace)

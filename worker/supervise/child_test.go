@@ -222,6 +222,26 @@ func TestStop(t *testing.T) {
 	}
 }
 
+func TestStartingChildGetsNoSIGTERM(t *testing.T) {
+	for isStarting, want := range map[bool]string{true: "ready\n", false: "ready\nterminated\n"} {
+		cfg := shell(t, "trap 'echo terminated; exit' TERM; echo ready; while :; do sleep 0.05; done")
+		cfg.Starting = func(context.Context) bool { return isStarting }
+		output := func() string {
+			raw, _ := os.ReadFile(cfg.LogFile)
+			return string(raw)
+		}
+		c := New(cfg)
+		running(t, c)
+		eventually(t, "the signal handler", func() bool { return output() != "" && c.Pid() != 0 })
+		if err := c.Stop(t.Context(), time.Minute); err != nil {
+			t.Fatal(err)
+		}
+		if got := output(); got != want {
+			t.Errorf("starting = %t: the child printed %q, want %q", isStarting, got, want)
+		}
+	}
+}
+
 func TestRotate(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "log")
 	if err := os.WriteFile(path, []byte("0123456789"), 0o640); err != nil {

@@ -118,6 +118,12 @@ func faults() []action {
 			n.Start()
 		}},
 		{name: "kill containerd of", do: func(s *soak, n *nodes.Node) { n.KillContainerd() }},
+		{name: "stop the daemon while containerd starts on", do: func(s *soak, n *nodes.Node) {
+			n.KillContainerd()
+			s.pause(100*time.Millisecond, 300*time.Millisecond)
+			n.Stop()
+			n.Start()
+		}},
 		{name: "kill a task of", do: func(s *soak, n *nodes.Node) { s.signal(n, unix.SIGKILL, "nginx: master") }},
 		{name: "kill a shim of", do: func(s *soak, n *nodes.Node) { s.signal(n, unix.SIGKILL, "containerd-shim") }},
 		{name: "freeze the daemon of", do: func(s *soak, n *nodes.Node) { s.freeze(n, "muster daemon") }},

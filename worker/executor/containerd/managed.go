@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -60,9 +61,10 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 		return nil, fmt.Errorf("write containerd configuration: %w", err)
 	}
 	m.child = supervise.New(supervise.Config{
-		Name:    "containerd",
-		Command: []string{program, "--config", config},
-		Check:   m.beforeStart,
+		Name:     "containerd",
+		Command:  []string{program, "--config", config},
+		Check:    m.beforeStart,
+		Starting: m.isStarting,
 		// BinDir comes first in PATH, so the bundled shim and runc take precedence over the host's. GOGC=50 reduces
 		// containerd's memory use by a fifth, and costs no CPU time while containerd is idle.
 		Env:    []string{"PATH=" + cfg.BinDir + ":" + os.Getenv("PATH"), "GOGC=50"},
@@ -77,6 +79,17 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 func (m *Managed) beforeStart() error {
 	m.removeUnsynced()
 	return m.checkDatabases()
+}
+
+// isStarting reports whether containerd does not accept connections yet. SIGTERM would then cancel its calls to the
+// running shims, and containerd kills the container of each shim whose call fails. SIGKILL is safe at any time.
+func (m *Managed) isStarting(ctx context.Context) bool {
+	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", m.Address())
+	if err != nil {
+		return true
+	}
+	_ = conn.Close()
+	return false
 }
 
 // Address is the path of containerd's socket.

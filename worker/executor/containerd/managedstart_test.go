@@ -2,11 +2,14 @@ package containerd_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,13 +23,7 @@ func TestStopWhileContainerdStartsKeepsContainers(t *testing.T) {
 	n.busybox(t, box)
 	var pids []int
 	for range 8 {
-		one := task(box, "exec sleep 1000")
-		n.run(t, one)
-		status, err := n.Start(t.Context(), one)
-		if err != nil {
-			t.Fatal(err)
-		}
-		pids = append(pids, int(status.GetPid()))
+		pids = append(pids, n.runSleep(t))
 	}
 	if err := n.managed.Stop(t.Context()); err != nil {
 		t.Fatal(err)
@@ -47,6 +44,54 @@ func TestStopWhileContainerdStartsKeepsContainers(t *testing.T) {
 			t.Errorf("the container with process %d was killed", pid)
 		}
 	}
+}
+
+// A shim responds slowly if the host is overloaded or has swapped it out.
+func TestSlowShimKeepsItsContainer(t *testing.T) {
+	const containerdDefault = 5 * time.Second
+	n := startNode(t)
+	n.busybox(t, box)
+	pid := n.runSleep(t)
+	shim := parentOf(t, pid)
+	if err := errors.Join(n.managed.Stop(t.Context()), syscall.Kill(shim, syscall.SIGSTOP)); err != nil {
+		t.Fatal(err)
+	}
+	resume := sync.OnceFunc(func() { _ = syscall.Kill(shim, syscall.SIGCONT) })
+	defer resume()
+	n.awaitShimLoad(t, n.startContainerd(t).Pid())
+	time.Sleep(containerdDefault + time.Second)
+	resume()
+	if err := containerd.Ready(t.Context(), n.client, 20*time.Second); err != nil {
+		t.Fatal(err)
+	}
+	if !alive(pid) {
+		t.Error("the container was killed")
+	}
+}
+
+// runSleep starts a container, and returns the ID of its process.
+func (n *node) runSleep(t *testing.T) int {
+	t.Helper()
+	one := task(box, "exec sleep 1000")
+	n.run(t, one)
+	status, err := n.Start(t.Context(), one) // a second start only returns the status
+	if err != nil {
+		t.Fatal(err)
+	}
+	return int(status.GetPid())
+}
+
+func parentOf(t *testing.T, pid int) (parent int) {
+	t.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, field, _ := strings.Cut(string(status), "\nPPid:")
+	if _, err := fmt.Sscan(field, &parent); err != nil {
+		t.Fatal(err)
+	}
+	return parent
 }
 
 // startContainerd starts the node's containerd as a new daemon does, and leaves it running.

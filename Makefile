@@ -307,7 +307,7 @@ BULK_TEST := $(GO_TEST) -count=1 -run '^Test(Bulk|Seeded)'
 .PHONY: bulk bulk-cluster bulk-packages
 bulk: bulk-cluster bulk-packages ## Run the largest and the seeded unit tests without the race detector.
 
-# These tests run on the fake clock. The timeout leaves room for a low priority.
+# The timeout leaves room for a low priority.
 bulk-cluster:
 	$(BULK_TEST) -timeout 80m $(IN_PROCESS)
 

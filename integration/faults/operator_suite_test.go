@@ -31,8 +31,8 @@ const (
 	defaultSchedules = 100
 	// longRun is the number of schedules in which every known fault must occur.
 	longRun = 500
-	// realTimeLimit is far more than one cluster takes, even with the race detector on a busy host.
-	realTimeLimit = 10 * time.Minute
+	// realTimeLimit is far more than one cluster takes, even with the race detector or at the lowest priority.
+	realTimeLimit = 40 * time.Minute
 )
 
 // The violations, by the number of their rule. See doc.go.

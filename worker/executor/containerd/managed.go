@@ -139,7 +139,7 @@ func Ready(ctx context.Context, c *client.Client, timeout time.Duration) error {
 
 // config returns a minimal configuration: CRI and unused plugins are disabled, and the first garbage collection is
 // delayed until 10 s after startup. At startup, containerd kills the container of a shim that does not respond in time,
-// and an overloaded host can exceed the default of 5 s. The limit stays below the 60 s for which a new task waits.
+// and an overloaded host can exceed the default of 5 s.
 func (m *Managed) config() string {
 	return fmt.Sprintf(`# Written by muster at every start: changes are lost.
 version = 4

@@ -145,7 +145,8 @@ func (k *kube) failingPods() {
 	k.expect(`^3$`, "-n", "failing", "get", "pod", "crash", "-o", "jsonpath={.status.containerStatuses[0].lastState.terminated.exitCode}")
 	k.Must("-n", "failing", "create", "configmap", "late", "--from-literal=A=b")
 	k.Must("-n", "failing", "wait", "--for=condition=Ready", "pod/blocked", kubeTimeout)
-	k.Must("delete", "namespace", "failing", kubeTimeout)
+	// The namespace comes first, as in most manifests.
+	k.Must("-n", "failing", "delete", "namespace/failing", "configmap/late", "pod/crash", "pod/absent", kubeTimeout)
 }
 
 func (k *kube) threeTiers() {

@@ -60,7 +60,13 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 		return err
 	}
 	d := s.newDeletion(r.key(), options, r.warn)
-	if err := d.execute(ctx); err != nil {
+	err = d.execute(ctx)
+	if apierrors.IsNotFound(err) {
+		if uid, ok := d.takeTombstone(ctx); ok {
+			return respondDeleted(r, uid)
+		}
+	}
+	if err != nil {
 		return err
 	}
 	d.awaitQuickReplacement(ctx)
@@ -71,9 +77,13 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 	if view.IsProvided(d.key) { // the object returns, maybe with the same UID, and kubectl waits until the deleted UID is gone
 		d.live.SetUID(uuid.NewUUID())
 	}
+	return respondDeleted(r, d.live.GetUID())
+}
+
+func respondDeleted(r *request, uid types.UID) error {
 	return writeJSON(r.w, http.StatusOK, &metav1.Status{
 		TypeMeta: v1Type("Status"), Status: metav1.StatusSuccess,
-		Details: &metav1.StatusDetails{Name: r.name, Group: r.resource.Group, Kind: r.resource.Plural, UID: d.live.GetUID()},
+		Details: &metav1.StatusDetails{Name: r.name, Group: r.resource.Group, Kind: r.resource.Plural, UID: uid},
 	})
 }
 
@@ -129,6 +139,8 @@ func (d *deletion) attempt(ctx context.Context) (err error) {
 		return d.stopPod(ctx)
 	case d.isComputed():
 		return d.removeRun(ctx)
+	case !d.finalizing && d.key.Resource == kinds.Namespaces:
+		return d.deleteNamespace(ctx)
 	case !d.finalizing:
 		_, err = d.commit(ctx, translate.Write{Object: d.live, Delete: true, Orphan: d.orphansPods()})
 	case d.live.GetDeletionTimestamp() != nil:

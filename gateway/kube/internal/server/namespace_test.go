@@ -2,6 +2,7 @@ package server
 
 import (
 	"testing"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -68,6 +69,26 @@ func TestUnconfirmedNamespaceDeletionChangesNothing(t *testing.T) {
 		awaitJanitor()
 		c.expect("GET "+guarded, "", 200, "Active")
 		c.expect("GET "+guardedWorkloads+"/web", "", 200)
+	})
+}
+
+// "kubectl delete -f" deletes a manifest's objects in order, and the namespace usually comes first.
+func TestObjectsCanBeDeletedAfterTheirNamespace(t *testing.T) {
+	run(t, func(c apiClient) {
+		const shop, maps = namespaces + "/shop", namespaces + "/shop/configmaps"
+		c.create(namespaces, "metadata: {name: shop}")
+		c.create(maps, "metadata: {name: early}")
+		c.create(maps, "metadata: {name: late}")
+		c.expect("DELETE "+shop, "", 200)
+		c.as("viewer").expect("DELETE "+maps+"/early", "", 403)
+		c.expectAll(exchanges{
+			{"GET " + maps + "/early", "", 404, ""},
+			{"DELETE " + maps + "/early", "", 200, "Success"},
+			{"DELETE " + maps + "/early", "", 404, ""},
+			{"DELETE " + maps + "/unknown", "", 404, ""},
+		})
+		time.Sleep(tombstoneLifetime + time.Second)
+		c.expect("DELETE "+maps+"/late", "", 404)
 	})
 }
 

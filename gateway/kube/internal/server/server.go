@@ -59,6 +59,7 @@ type Server struct {
 	seed         maphash.Seed
 	// wakeJanitor makes the janitor bind claims before its next pass.
 	wakeJanitor wait.Signal
+	tombstones  *tombstones
 }
 
 // New returns a server that uses a connection to the daemon's socket, as client.NewConn returns it.
@@ -66,7 +67,7 @@ func New(daemon grpc.ClientConnInterface, log *slog.Logger) *Server {
 	s := &Server{
 		log: log, daemon: daemon, store: kubepb.NewKubeServiceClient(daemon), cache: cache.New(log), openAPI: openapi.Handler(gitVersion),
 		reads: make(semaphore, maxReads), writes: make(semaphore, maxWrites), longRunning: make(semaphore, maxStreams), seed: maphash.MakeSeed(),
-		wakeJanitor: wait.NewSignal(),
+		wakeJanitor: wait.NewSignal(), tombstones: newTombstones(),
 	}
 	s.streams = streams.New(daemon, podSource{s.cache})
 	for i := range s.stackLocks {

@@ -3,6 +3,7 @@ package runspec
 import (
 	"maps"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -12,6 +13,9 @@ import (
 	"github.com/muster/muster/gateway/docker/rest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
+
+// driveLetter matches "-v d:/data", which Docker's CLI takes for a Windows path and sends as an anonymous volume.
+var driveLetter = regexp.MustCompile(`^[a-zA-Z]:`)
 
 // mounts returns Binds, Mounts, Tmpfs and Volumes in the format of Mounts, without the options of a tmpfs.
 func (s Settings) mounts() (all []mount.Mount, err error) {
@@ -48,6 +52,9 @@ func (s Settings) mounts() (all []mount.Mount, err error) {
 		taken[at] = true
 	}
 	for _, target := range slices.Sorted(maps.Keys(s.Config.Volumes)) {
+		if driveLetter.MatchString(target) {
+			return nil, rest.Invalidf("invalid volume specification: '%s': a one-letter volume name looks like a Windows drive: use a longer name", target)
+		}
 		if at := path.Join("/", target); !taken[at] {
 			all, taken[at] = append(all, mount.Mount{Type: mount.TypeVolume, Target: at}), true
 		}

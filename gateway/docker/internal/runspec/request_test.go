@@ -106,6 +106,7 @@ func TestConvertRejects(t *testing.T) {
 		`"HostConfig":{"NetworkMode":"host","Links":["a"]}`:                      "conflicting options: host type networking",
 		`"NetworkingConfig":{"EndpointsConfig":{"host":{},"a":{}}}`:              "cannot be combined",
 		`"Volumes":{"/b":{}},"HostConfig":{"VolumeDriver":"nfs"}`:                "VolumeDriver",
+		`"Volumes":{"d:/data":{}}`:                                               "one-letter volume name",
 		`"HostConfig":{"LogConfig":{"Type":"asdf"}}`:                             "no log driver named 'asdf'",
 		`"HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"70000"}]}}`:        "invalid port specification",
 		`"HostConfig":{"DeviceRequests":[{"Count":1,"Capabilities":[["tpu"]]}]}`: "could not select device driver",

@@ -2,8 +2,8 @@
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
 $(BIN)/muster $(RUNTIME) $(BIN)/restic $(TOOLS)/nfpm $(TOOLS)/testcontainers $(TOOLS)/controller helpers clients: export GOGC ?= 400
-proto-check compat lint unit unit-compile unit-packages host-packages race-cluster race-packages race-compile bulk fault-schedules fuzz: export GOGC ?= 400
-unit-scenarios-% unit-arm64-%: export GOGC ?= 400
+proto-check compat lint unit unit-compile unit-packages host-packages race-cluster race-packages race-compile fault-schedules fuzz: export GOGC ?= 400
+bulk-cluster bulk-packages unit-scenarios-% unit-arm64-%: export GOGC ?= 400
 
 # A tool takes longer to compile than to run, and compiling without inlining is a quarter faster.
 QUICK_BUILD := -gcflags='github.com/...=-dwarf=false -l' -ldflags '-s -w'

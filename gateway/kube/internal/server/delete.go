@@ -60,7 +60,7 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 		return err
 	}
 	d := s.newDeletion(r.key(), options, r.warn)
-	err = d.execute(ctx)
+	err = d.executeWithTombstones(ctx)
 	if apierrors.IsNotFound(err) {
 		if uid, ok := d.takeTombstone(ctx); ok {
 			return respondDeleted(r, uid)
@@ -139,8 +139,6 @@ func (d *deletion) attempt(ctx context.Context) (err error) {
 		return d.stopPod(ctx)
 	case d.isComputed():
 		return d.removeRun(ctx)
-	case !d.finalizing && d.key.Resource == kinds.Namespaces:
-		return d.deleteNamespace(ctx)
 	case !d.finalizing:
 		_, err = d.commit(ctx, translate.Write{Object: d.live, Delete: true, Orphan: d.orphansPods()})
 	case d.live.GetDeletionTimestamp() != nil:

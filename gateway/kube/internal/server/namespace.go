@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/muster/muster/gateway/kube/internal/cache"
 	"github.com/muster/muster/gateway/kube/internal/kinds"
@@ -54,24 +53,6 @@ func (d *deletion) checkNamespaceDeletion(ctx context.Context) error {
 	trial.dryRun = true
 	_, err := trial.commit(ctx, translate.Write{Object: d.live, Delete: true})
 	return err
-}
-
-// deleteNamespace deletes a namespace and its content in one write.
-func (d *deletion) deleteNamespace(ctx context.Context) error {
-	content := d.server.namespaceContent(d.key.Name)
-	_, err := d.commit(ctx, translate.Write{Object: d.live, Delete: true})
-	if err == nil && !d.dryRun {
-		d.server.tombstones.add(content)
-	}
-	return err
-}
-
-// takeTombstone returns the UID of an object that was just deleted with its namespace, if the caller may write there.
-func (d *deletion) takeTombstone(ctx context.Context) (uid types.UID, ok bool) {
-	if d.dryRun || d.server.checkWrite(ctx, d.resource, d.stack()) != nil {
-		return "", false
-	}
-	return d.server.tombstones.take(d.key)
 }
 
 // deleteTerminatingNamespaces continues the deletions that wait for the finalizers of a namespace's content. A namespace

@@ -83,12 +83,29 @@ func TestObjectsCanBeDeletedAfterTheirNamespace(t *testing.T) {
 		c.as("viewer").expect("DELETE "+maps+"/early", "", 403)
 		c.expectAll(exchanges{
 			{"GET " + maps + "/early", "", 404, ""},
+			{"DELETE " + maps + "/early?dryRun=All", "", 404, ""},
 			{"DELETE " + maps + "/early", "", 200, "Success"},
 			{"DELETE " + maps + "/early", "", 404, ""},
 			{"DELETE " + maps + "/unknown", "", 404, ""},
 		})
 		time.Sleep(tombstoneLifetime + time.Second)
 		c.expect("DELETE "+maps+"/late", "", 404)
+	})
+}
+
+func TestObjectsCanBeDeletedAfterTheJanitorEmptiedTheirNamespace(t *testing.T) {
+	run(t, func(c apiClient) {
+		const early = guarded + "/configmaps/early"
+		c.createGuarded("")
+		c.create(guarded+"/configmaps", "metadata: {name: early}")
+		c.expect("DELETE "+guarded, "", 200, "Terminating")
+		c.expect("DELETE "+early, "", 200)
+		awaitJanitor()
+		c.expectAll(exchanges{
+			{"DELETE " + early, "", 404, ""},
+			{"GET " + guardedWorkloads + "/web", "", 404, ""},
+			{"DELETE " + guardedWorkloads + "/web", "", 200, "Success"},
+		})
 	})
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"maps"
 	"sync"
 	"time"
@@ -14,8 +15,8 @@ import (
 // tombstoneLifetime is long enough for a client to delete each object of a large manifest.
 const tombstoneLifetime = time.Minute
 
-// tombstones remember the objects that were deleted together with their namespace. Kubernetes empties a namespace only
-// after a few seconds, so "kubectl delete -f" expects to find the objects that follow the namespace in a manifest.
+// tombstones remember the objects of a deleted namespace. Kubernetes empties a namespace only after a few seconds, so
+// "kubectl delete -f" expects to find the objects that follow the namespace in a manifest.
 type tombstones struct {
 	mu   sync.Mutex
 	uids map[view.Key]types.UID
@@ -46,4 +47,30 @@ func (t *tombstones) take(key view.Key) (uid types.UID, ok bool) {
 	uid, ok = t.uids[key]
 	delete(t.uids, key)
 	return uid, ok
+}
+
+// executeWithTombstones deletes the object. A namespace's content gets tombstones, and any other object loses its own.
+func (d *deletion) executeWithTombstones(ctx context.Context) error {
+	isNamespace := d.key.Resource == kinds.Namespaces
+	var content []kinds.Object
+	if isNamespace {
+		content = d.server.namespaceContent(d.key.Name)
+	}
+	if err := d.execute(ctx); err != nil || d.dryRun {
+		return err
+	}
+	if isNamespace {
+		d.server.tombstones.add(content)
+	} else {
+		d.server.tombstones.take(d.key)
+	}
+	return nil
+}
+
+// takeTombstone returns the UID of an object that was just deleted with its namespace, if the caller may write there.
+func (d *deletion) takeTombstone(ctx context.Context) (uid types.UID, ok bool) {
+	if d.dryRun || d.server.checkWrite(ctx, d.resource, d.stack()) != nil {
+		return "", false
+	}
+	return d.server.tombstones.take(d.key)
 }

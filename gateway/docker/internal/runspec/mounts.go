@@ -15,11 +15,12 @@ import (
 )
 
 // driveLetter matches "-v d:/data", which Docker's CLI takes for a Windows path and sends as an anonymous volume.
-var driveLetter = regexp.MustCompile(`^[a-zA-Z]:`)
+var driveLetter = regexp.MustCompile(`^[a-zA-Z]:/`)
 
 // mounts returns Binds, Mounts, Tmpfs and Volumes in the format of Mounts, without the options of a tmpfs.
 func (s Settings) mounts() (all []mount.Mount, err error) {
-	for _, written := range s.HostConfig.Binds {
+	binds, anonymous := s.bindsAndAnonymousVolumes()
+	for _, written := range binds {
 		m, _, err := parseBind(written)
 		if err != nil {
 			return nil, err
@@ -51,15 +52,25 @@ func (s Settings) mounts() (all []mount.Mount, err error) {
 		}
 		taken[at] = true
 	}
-	for _, target := range slices.Sorted(maps.Keys(s.Config.Volumes)) {
-		if driveLetter.MatchString(target) {
-			return nil, rest.Invalidf("invalid volume specification: '%s': a one-letter volume name looks like a Windows drive: use a longer name", target)
-		}
+	for _, target := range anonymous {
 		if at := path.Join("/", target); !taken[at] {
 			all, taken[at] = append(all, mount.Mount{Type: mount.TypeVolume, Target: at}), true
 		}
 	}
 	return all, nil
+}
+
+// bindsAndAnonymousVolumes returns Binds and the keys of Volumes. A key that names a volume counts as a bind.
+func (s Settings) bindsAndAnonymousVolumes() (binds, anonymous []string) {
+	binds = slices.Clone(s.HostConfig.Binds)
+	for _, written := range slices.Sorted(maps.Keys(s.Config.Volumes)) {
+		if driveLetter.MatchString(written) {
+			binds = append(binds, written)
+		} else {
+			anonymous = append(anonymous, written)
+		}
+	}
+	return binds, anonymous
 }
 
 // parseBind reads an entry of Binds: [SOURCE:]TARGET[:MODE]. A source that is not an absolute path names a volume.

@@ -49,6 +49,7 @@ var conversions = map[string]string{
 	`"HostConfig":{"IpcMode":"private"}`:                      `ipc_private:true`,
 	`"HostConfig":{"Binds":["data:/b:nocopy"]}`:               `volume:{volume:{name:"data"} no_copy:true}`,
 	`"Volumes":{"/b/":{}},"HostConfig":{"Binds":["data:/b"]}`: `mounts:{target:"/b" volume:{volume:{name:"data"}}}}`,
+	`"Volumes":{"/b":{},"d:/b":{}}`:                           `mounts:{target:"/b" volume:{volume:{name:"d"}}}}`,
 	`"Volumes":{"/b":{}}`:                                     `mounts:{target:"/b" volume:{volume:{}}}`,
 	`"HostConfig":{"Tmpfs":{"/run/":"exec,uid=7"}}`:           `tmpfs_options:{key:"/run" value:"exec,uid=7"}`,
 
@@ -106,7 +107,6 @@ func TestConvertRejects(t *testing.T) {
 		`"HostConfig":{"NetworkMode":"host","Links":["a"]}`:                      "conflicting options: host type networking",
 		`"NetworkingConfig":{"EndpointsConfig":{"host":{},"a":{}}}`:              "cannot be combined",
 		`"Volumes":{"/b":{}},"HostConfig":{"VolumeDriver":"nfs"}`:                "VolumeDriver",
-		`"Volumes":{"d:/data":{}}`:                                               "one-letter volume name",
 		`"HostConfig":{"LogConfig":{"Type":"asdf"}}`:                             "no log driver named 'asdf'",
 		`"HostConfig":{"PortBindings":{"80/tcp":[{"HostPort":"70000"}]}}`:        "invalid port specification",
 		`"HostConfig":{"DeviceRequests":[{"Count":1,"Capabilities":[["tpu"]]}]}`: "could not select device driver",

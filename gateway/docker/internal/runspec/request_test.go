@@ -201,6 +201,16 @@ func TestWithImage(t *testing.T) {
 	}
 }
 
+func TestImageCannotNameAVolume(t *testing.T) {
+	var image dockerspec.DockerOCIImageConfig
+	image.Volumes = map[string]struct{}{"/a": {}, "d:/b": {}}
+	got := WithImage(container.Config{Volumes: map[string]struct{}{"e:/c": {}}}, image).Volumes
+	want := map[string]struct{}{"/a": {}, "e:/c": {}}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
 // FuzzConvert checks that a body is either rejected, or can be sent to the node and read back.
 func FuzzConvert(f *testing.F) {
 	for fields := range conversions {

@@ -63,7 +63,10 @@ func (s *Settings) setDefaults() {
 // WithImage returns a container's configuration with the values that it inherits from its image.
 func WithImage(c container.Config, image dockerspec.DockerOCIImageConfig) container.Config {
 	c.User, c.WorkingDir, c.StopSignal = cmp.Or(c.User, image.User), cmp.Or(c.WorkingDir, image.WorkingDir), cmp.Or(c.StopSignal, image.StopSignal)
-	c.Labels, c.Volumes = union(image.Labels, c.Labels), union(image.Volumes, c.Volumes)
+	// Clients recreate containers from this configuration, and an image must not select a named volume for them.
+	volumes := maps.Clone(image.Volumes)
+	maps.DeleteFunc(volumes, func(written string, _ struct{}) bool { return driveLetter.MatchString(written) })
+	c.Labels, c.Volumes = union(image.Labels, c.Labels), union(volumes, c.Volumes)
 	if len(c.Volumes) == 0 {
 		c.Volumes = nil
 	}

@@ -78,6 +78,8 @@ func TestGolden(t *testing.T) {
 			fourth := release.Format >= format.Fourth
 			// Format 5 adds leases, trusts, image updates and created join tokens.
 			fifth := release.Format >= format.Fifth
+			// Format 6 adds silences, kept anonymous volumes, the inputs of deploys and verdicts at the destination.
+			sixth := release.Format >= format.Sixth
 			if fourth {
 				extractRepositories(t, c, release)
 			}
@@ -104,6 +106,12 @@ func TestGolden(t *testing.T) {
 				checkTrust(t, c, release, time.Now().Add(skew))
 				checkImageUpdates(t, c)
 				checkJoinTokens(t, c, release)
+			}
+			if sixth {
+				checkKeptVolume(t, c)
+				checkStackInputs(t, manager)
+				checkVerdicts(t, manager)
+				checkSilence(t, c, manager)
 			}
 
 			manager.MustMuster("swarm", "upgrade", "--finalize")
@@ -134,6 +142,11 @@ func TestGolden(t *testing.T) {
 			if fourth {
 				spare.MustMuster("node", "rm", "--force", manager.Name, worker.Name)
 				awaitLedger(t, c, spare, "backup")
+			}
+			if sixth {
+				checkStackInputs(t, spare)
+				checkDoubtfulRestore(t, c, spare)
+				checkSilence(t, c, spare)
 			}
 		})
 	}

@@ -168,7 +168,43 @@ timeout 60 bash -c 'until muster volume inspect journal | grep StandbyCapturedAt
 printf 'content of the volume' >file
 muster cp file journal.1:/journal/file
 
+muster service create -q --detach --name oversized --reserve-memory 1000000g server:1 /etc/hostname
+muster findings silence no-capacity oversized --for 7d --reason 'a larger node is ordered'
+
+muster service create $quick --name cache --constraint node.hostname==node2 --publish 8117:80 --mount target=/data server:1 /data/file
+printf 'content of the anonymous volume' >file
+muster cp file cache.1:/data/file
+muster service update -q --force cache
+timeout 60 bash -c 'until muster volume ls | grep "cache.1.*kept until"; do sleep 1; done'
+
+mkdir blog
+echo 'services: {app: {image: "server:${TAG}", deploy: {replicas: 0}}}' >blog/compose.yaml
+echo 'services: {tool: {image: "server:1", profiles: [tools], deploy: {replicas: 0}}}' >blog/production.yaml
+echo TAG=1 >blog/production.env
+muster stack deploy -q -c blog/compose.yaml -c blog/production.yaml --env-file blog/production.env --profile tools --bind host blog
+
+muster service create $quick --name orders --constraint node.hostname==node2 --publish 8118:80 --mount source=orders,target=/data \
+	server:1 /data/file
+muster service update -q --constraint-rm node.hostname==node2 orders
+printf 'content that passed' >file
+muster cp file orders.1:/data/file
+muster volume update --backup '0 0 29 2 *' --backup-keep 5 orders
+timeout 120 bash -c 'until muster volume inspect orders | grep LastBackup; do sleep 1; done'
+
 muster swarm update --autolock
+`
+
+// goldenBackupTests runs after the cluster's backup, so that backup contains no verdict. The first backup of the volume
+// orders passes its test. The second one fails, because the server exits if it has no arguments.
+const goldenBackupTests = `
+muster volume update --backup-test ready orders
+muster volume backups test orders
+printf 'content that failed' >file
+muster cp file orders.1:/data/file
+muster volume backups create orders
+muster service update -q --detach --args '' orders
+(! muster volume backups test orders 2>&1) | grep 'failed its test'
+muster service rollback -q orders
 `
 
 // goldenImageUpdates runs after the tag has moved. It leaves one update pending, and rolls the other back.
@@ -200,6 +236,8 @@ const (
 		node inspect node1 node2
 		stack history --format json shop
 		stack export shop
+		stack history --format json blog
+		findings silences --format json
 		user inspect alice bob carol
 		user trust ls --format json
 		token ls --format json alice
@@ -257,7 +295,7 @@ func TestWriteGolden(t *testing.T) {
 		UnlockKey: strings.TrimSpace(manager.MustMuster("swarm", "unlock-key", "-q")),
 		Running: map[string]int{
 			"web": 1, "agent": 2, "pod": 1, "shop_app": 1, "site": 1, "team_app": 1, "team_db_sts": 1, "ledger": 1,
-			"journal": 1, "pending": 1, "rejected": 1,
+			"journal": 1, "pending": 1, "rejected": 1, "cache": 1, "orders": 1,
 		},
 		Responses: map[string]string{
 			"8111": "secret,config on node2,volume", "8112": "stack", "30080": "volume",
@@ -289,6 +327,8 @@ func TestWriteGolden(t *testing.T) {
 	})
 	contents.State, contents.Nodes = record(manager, goldenStateQueries), record(manager, goldenNodeQueries)
 	script(`muster swarm backup -R "$GOLDEN/backup.key.pub" "$GOLDEN/backup.age"`)
+	script(goldenBackupTests)
+	awaitPage(t, c, goldenPage{URL: "http://node1:8118", Body: "content that failed"})
 
 	worker.Stop()
 	manager.Stop()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-var update = flag.Bool("update", false, "rewrite the list of the newest format; those of older formats never change")
+var update = flag.Bool("update", false, "rewrite the list of the newest format, unless it is released")
 
 // schema is the set of fields and enum values that a format allows.
 type schema map[string]bool
@@ -60,7 +61,7 @@ func TestFormatsDoNotChange(t *testing.T) {
 		all := schemaOf(n)
 		added := slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(line string) bool { return older[line] })
 		got, path := strings.Join(added, "\n")+"\n", fmt.Sprintf("testdata/%d.txt", n)
-		if *update && n == Newest {
+		if *update && n == Newest && !isReleased(t, n) {
 			if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -78,6 +79,16 @@ func TestFormatsDoNotChange(t *testing.T) {
 	if d := cmp.Diff(older, schemaOf(^uint32(0))); d != "" {
 		t.Errorf("these name a format beyond Newest:\n%s", d)
 	}
+}
+
+// isReleased reports whether RELEASES lists a release with the given format.
+func isReleased(t *testing.T, n uint32) bool {
+	t.Helper()
+	list, err := os.ReadFile("../../RELEASES")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return regexp.MustCompile(fmt.Sprintf(`(?m)^[0-9a-f]{40} %d `, n)).Match(list)
 }
 
 func TestCheckAndStrip(t *testing.T) {

@@ -1,7 +1,6 @@
 package findings
 
 import (
-	_ "embed"
 	"fmt"
 	"strings"
 
@@ -12,12 +11,6 @@ import (
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
-
-// meanings has a paragraph for each topic: its title, and lines of the form "CODE: MARKDOWN". "make docs" copies them to
-// docs/reference, to which their links are relative.
-//
-//go:embed meanings.txt
-var meanings string
 
 func newExplainCommand(env *command.Env) *cobra.Command {
 	return &cobra.Command{
@@ -36,9 +29,10 @@ func explain(env *command.Env, code string) error {
 	if kind.Title == "" {
 		return command.Misusef(`unknown code %s: use a code that "muster findings" shows, such as crash-loop`, text.Quote(code))
 	}
-	for line := range strings.Lines(meanings) {
-		if strings.HasPrefix(line, finding.Code(kind.Cause)+": ") {
-			fmt.Fprint(env.Out, markdownLink().ReplaceAllString(line, "$1"))
+	code = finding.Code(kind.Cause)
+	for _, topic := range topics {
+		if meaning, ok := topic.meanings[code]; ok {
+			fmt.Fprintf(env.Out, "%s: %s\n", code, markdownLink().ReplaceAllString(meaning, "$1"))
 		}
 	}
 	if len(kind.Remedies) > 0 {

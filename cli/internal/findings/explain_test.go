@@ -15,20 +15,20 @@ import (
 
 func TestEveryCodeHasOneMeaning(t *testing.T) {
 	counts := make(map[string]int)
-	for line := range strings.Lines(meanings) {
-		if code, _, ok := strings.Cut(line, ": "); ok {
+	for _, topic := range topics {
+		for code := range topic.meanings {
 			counts[code]++
 		}
 	}
 	for number := range whypb.Cause_name {
 		code := finding.Code(whypb.Cause(number))
 		if number != 0 && counts[code] != 1 {
-			t.Errorf("meanings.txt has %d entries for %s, want 1", counts[code], code)
+			t.Errorf("meanings.go has %d entries for %s, want 1", counts[code], code)
 		}
 		delete(counts, code)
 	}
 	for code := range counts {
-		t.Errorf("meanings.txt has an entry for %s, which is not a code", code)
+		t.Errorf("meanings.go has an entry for %s, which is not a code", code)
 	}
 }
 
@@ -36,15 +36,13 @@ func TestEveryCodeHasOneMeaning(t *testing.T) {
 func TestFindingsPage(t *testing.T) {
 	captions := map[clusterpb.Finding_Severity]string{finding.SeverityError: "Errors", finding.SeverityWarning: "Warnings", 0: "Only in `why`"}
 	var page strings.Builder
-	for topic := range strings.SplitSeq(strings.TrimSpace(meanings), "\n\n") {
-		title, lines, _ := strings.Cut(topic, "\n")
+	for _, topic := range topics {
 		items := make(map[clusterpb.Finding_Severity][]string)
-		for _, line := range slices.Sorted(strings.SplitSeq(lines, "\n")) {
-			code, meaning, _ := strings.Cut(line, ": ")
+		for _, code := range slices.Sorted(maps.Keys(topic.meanings)) {
 			severity := finding.Explain(finding.CauseOf(code)).Severity
-			items[severity] = append(items[severity], fmt.Sprintf("- `%s`: %s\n", code, meaning))
+			items[severity] = append(items[severity], fmt.Sprintf("- `%s`: %s\n", code, topic.meanings[code]))
 		}
-		fmt.Fprintf(&page, "\n### %s\n", title)
+		fmt.Fprintf(&page, "\n### %s\n", topic.title)
 		for _, severity := range slices.Backward(slices.Sorted(maps.Keys(items))) {
 			fmt.Fprintf(&page, "\n%s:\n\n%s", captions[severity], strings.Join(items[severity], ""))
 		}

@@ -72,14 +72,14 @@ func rooted(path string) string {
 
 // RoundTrip implements http.RoundTripper.
 func (x *exchange) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := x.send(r, func(own *route) *route { return own }, sendTracked) //nolint:contextcheck // r has the context
+	response, err := x.send(r, func(own *route) *route { return own }, x.sendTracked) //nolint:contextcheck // r has the context
 	x.sample(r.Context(), response, err)
 	return response, err
 }
 
 // send sends a request to a task of the route that target selects, given the newest version of the request's route. It
 // tries another task only if it could not connect, and has not written the request to any connection.
-func (x *exchange) send(r *http.Request, target func(*route) *route, attempt attemptFunc) (*http.Response, error) {
+func (x *exchange) send(r *http.Request, target func(*route) *route, attempt func(*http.Request) (*http.Response, error)) (*http.Response, error) {
 	r, deliveries := countDeliveries(r)
 	var tried []*backend
 	var failure error
@@ -89,7 +89,7 @@ func (x *exchange) send(r *http.Request, target func(*route) *route, attempt att
 			return nil, errors.Join(err, failure)
 		}
 		x.backend = b
-		response, err := attempt(x, r)
+		response, err := attempt(r)
 		if _, unreachable := errors.AsType[dialError](err); !unreachable || deliveries.Load() > 0 || r.Context().Err() != nil || x.body.started() {
 			return response, err
 		}
@@ -100,10 +100,8 @@ func (x *exchange) send(r *http.Request, target func(*route) *route, attempt att
 	return nil, failure
 }
 
-// attemptFunc sends a request to the backend that send has picked.
-type attemptFunc func(*exchange, *http.Request) (*http.Response, error)
-
-func sendOnce(x *exchange, r *http.Request) (*http.Response, error) {
+// sendOnce sends a request to the backend that send has picked.
+func (x *exchange) sendOnce(r *http.Request) (*http.Response, error) {
 	return x.backend.roundTripWithin(r, x.route.spec.GetTimeout().AsDuration())
 }
 

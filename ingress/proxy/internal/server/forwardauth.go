@@ -92,7 +92,7 @@ func (x *exchange) askAuthServer(ctx context.Context) (*http.Response, error) {
 	if x.route.authIsOutside {
 		return x.outside.RoundTrip(r)
 	}
-	return x.send(r, func(of *route) *route { return of.authServer }, sendOnce) //nolint:contextcheck // r has the context
+	return x.send(r, func(of *route) *route { return of.authServer }, x.sendOnce) //nolint:contextcheck // r has the context
 }
 
 // relay passes an authentication server's refusal to the client. It is usually a login page or a redirect to one.

@@ -36,7 +36,7 @@ func (x *exchange) outcome(ctx context.Context) outcome {
 		return outcomeFailed
 	case x.backend == nil:
 		return outcomeNone
-	case code == 0 && hasHung(x) && x.body.failure() == nil:
+	case code == 0 && x.hasHung() && x.body.failure() == nil:
 		return outcomeFailed
 	case code == 0 || x.err != nil: // the client has left, or its body is at fault
 		return outcomeNone
@@ -47,7 +47,7 @@ func (x *exchange) outcome(ctx context.Context) outcome {
 }
 
 // hasHung reports whether a request without a response has waited for a connection, or for longer than usual.
-func hasHung(x *exchange) bool {
+func (x *exchange) hasHung() bool {
 	wait := time.Since(x.startedAt)
 	return wait >= minHang && (x.backend.suspect() || x.route.waits.isOverdue(x.resource, wait))
 }

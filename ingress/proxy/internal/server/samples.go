@@ -156,8 +156,8 @@ func (s *samples) of(serviceID string) (all []*trafficpb.Sample) {
 	return all
 }
 
-// requestOf returns the part of a sample that is known before the response. The exchange must have a backend.
-func requestOf(x *exchange) sample {
+// request returns the part of a sample that is known before the response. The exchange must have a backend.
+func (x *exchange) request() sample {
 	address := clientOf(x.client).As16()
 	return sample{
 		startedAt: x.startedAt.Sub(x.samples.start),
@@ -168,11 +168,11 @@ func requestOf(x *exchange) sample {
 }
 
 // sendTracked sends the request to its backend, and lists it as open meanwhile. A version that hangs has no other samples.
-func sendTracked(x *exchange, r *http.Request) (*http.Response, error) {
+func (x *exchange) sendTracked(r *http.Request) (*http.Response, error) {
 	if x.backend.version.serviceID == "" || x.in.ContentLength < 0 || x.in.ContentLength > maxOpenBody {
-		return sendOnce(x, r)
+		return x.sendOnce(r)
 	}
-	s, open := x.samples, openRequest{x.backend.version, requestOf(x)}
+	s, open := x.samples, openRequest{x.backend.version, x.request()}
 	s.mu.Lock()
 	s.open[x] = open
 	s.mu.Unlock()
@@ -181,7 +181,7 @@ func sendTracked(x *exchange, r *http.Request) (*http.Response, error) {
 		defer s.mu.Unlock()
 		delete(s.open, x)
 	}()
-	return sendOnce(x, r)
+	return x.sendOnce(r)
 }
 
 // sample records the result of sending the request to its task, unless the client is at fault.
@@ -195,19 +195,19 @@ func (x *exchange) sample(ctx context.Context, response *http.Response, err erro
 	case abandoned && (x.uploading() || time.Since(x.startedAt) < patientWait):
 		return
 	}
-	outcome := requestOf(x)
+	outcome := x.request()
 	outcome.failed, outcome.abandoned = err != nil, abandoned
 	if err == nil {
 		outcome.status = uint16(response.StatusCode)
 		outcome.failed = response.StatusCode >= http.StatusInternalServerError
-		outcome.rejected = response.StatusCode/100 == 4 || redirectsToItself(x, response)
+		outcome.rejected = response.StatusCode/100 == 4 || x.redirectsToItself(response)
 	}
 	x.samples.add(x.backend.version, outcome)
 }
 
 // redirectsToItself reports whether a response sends the client to the URL that it has requested. That is an endless loop,
 // unless the method changes or the client gets a cookie.
-func redirectsToItself(x *exchange, response *http.Response) bool {
+func (x *exchange) redirectsToItself(response *http.Response) bool {
 	location := response.Header.Get("Location")
 	if response.StatusCode/100 != 3 || location == "" || x.in.Method != http.MethodGet || len(response.Header["Set-Cookie"]) > 0 {
 		return false

@@ -16,24 +16,20 @@ import (
 const briefUptime = 10 * time.Second
 
 // isBroken reports whether an outdated task is of no use to clients, so that replacing it risks nothing.
-func isBroken(p *planner, t *clusterpb.Task) bool {
+func (p *planner) isBroken(t *clusterpb.Task) bool {
 	crashLoops := t.GetCrashStreak()+t.GetAttempt() > 1 && slot.Uptime(t, p.now) < briefUptime
 	isDeaf := len(listening.MissedAll(t)) > 0 && len(listening.Open(t)) == 0
 	return !lifecycle.Serving(t) || crashLoops || isDeaf || slices.Contains(p.status.GetFailingVersions(), t.GetSpecVersion())
 }
 
 // hasFallback reports whether a slot has an outdated task that is still of use.
-func hasFallback(p *planner, s slot.Slot) bool {
-	return slices.ContainsFunc(withoutLost(p.outdated(s), p.nodes.Node), func(t *clusterpb.Task) bool { return !isBroken(p, t) })
-}
-
-func anyHasFallback(p *planner) bool {
-	return slices.ContainsFunc(p.slots, func(s slot.Slot) bool { return hasFallback(p, s) })
+func (p *planner) hasFallback(s slot.Slot) bool {
+	return slices.ContainsFunc(withoutLost(p.outdated(s), p.nodes.Node), func(t *clusterpb.Task) bool { return !p.isBroken(t) })
 }
 
 // replacesBrokenTogether reports whether the slots without a fallback start now, regardless of the parallelism. They do once
 // a new task works, unless the user has chosen a pace or the replicas have data.
-func replacesBrokenTogether(p *planner) bool {
+func (p *planner) replacesBrokenTogether() bool {
 	hasPace := p.cfg != nil && (p.cfg.Parallelism != nil || p.cfg.GetMonitor() != nil || p.cfg.GetDelay() != nil)
 	hasData := spec.HasWritableStorage(p.svc.GetSpec().GetTask()) || len(spec.AnonymousVolumes(p.svc)) > 0 || spec.IsOrdered(p.svc.GetSpec())
 	if hasPace || hasData || p.inCanaryPhase() {
@@ -46,7 +42,7 @@ func replacesBrokenTogether(p *planner) bool {
 
 // skipDrains lets the stopping tasks of a version that hangs stop without waiting for their connections, unless the user has
 // chosen a drain timeout.
-func skipDrains(p *planner) {
+func (p *planner) skipDrains() {
 	for _, t := range p.tasks {
 		isDraining := t.GetDesired() >= lifecycle.Shutdown && t.GetStatus().GetState() == lifecycle.Running && !t.GetSkipDrain()
 		hangs := slices.Contains(p.status.GetHangingVersions(), t.GetSpecVersion())

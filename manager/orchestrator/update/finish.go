@@ -112,12 +112,7 @@ func (p *planner) isFinished() bool {
 		}
 		return e.GetDoneAt() == nil
 	}
-	// A skipped slot keeps the rollout from completing. Completion would make the new spec the last fully rolled out
-	// spec, which the slots within a partition get.
-	awaitsUser := func(s slot.Slot) bool {
-		return isSkipped(p.svc, s) && (p.dirty(s) || s.Node == "" && s.Serving() == nil)
-	}
-	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 || slices.ContainsFunc(p.all, awaitsUser) {
+	if slices.ContainsFunc(p.status.GetProgress(), unfinished) || len(p.waiting()) > 0 || slices.ContainsFunc(p.all, p.awaitsUser) {
 		return false
 	}
 	if _, missing := slot.Differ(p.svc, p.all, p.nodes); len(missing) > 0 {

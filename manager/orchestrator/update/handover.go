@@ -43,7 +43,7 @@ func (p *planner) succeeds(s slot.Slot, t *clusterpb.Task, old []*clusterpb.Task
 	case slices.ContainsFunc(old, func(o *clusterpb.Task) bool { return slot.StandsBy(t, o) }):
 		// Stop-first. A rollout that failures have paused gives up no further serving task.
 		return !pacing.IsHalted(p.status) && t.GetStatus().GetState() == lifecycle.Ready && slot.Lost(t, p.nodes.Node) == ""
-	case !p.ports.works(t), p.pausedByTraffic():
+	case !p.works(t), p.pausedByTraffic():
 		return false
 	}
 	return p.replacesUnreachablePods(t, old) || p.canTakeOver(s, t)

@@ -61,7 +61,7 @@ func (p *planner) markOf(s slot.Slot) slotcache.Mark {
 		return slotcache.None
 	}
 	t, over := wanted[0], rollout.IsOver(p.svc.GetUpdate().GetState())
-	if !p.ports.works(t) || t.GetCanary() || slot.Lost(t, p.nodes.Node) != "" {
+	if !p.works(t) || t.GetCanary() || slot.Lost(t, p.nodes.Node) != "" {
 		return slotcache.None
 	}
 	isNew := func(t *clusterpb.Task) bool { return t.GetSpecVersion() == p.svc.GetSpecVersion() }
@@ -70,7 +70,7 @@ func (p *planner) markOf(s slot.Slot) slotcache.Mark {
 	switch holdsBack := max(p.cfg.GetDelay().AsDuration(), pacing.VerdictWait(p.status.GetTraffic())); {
 	case !outdated && (over || untouched):
 		return slotcache.Idle
-	case !over && untouched && !isBroken(p, t):
+	case !over && untouched && !p.isBroken(t):
 		return queued
 	case outdated, e.GetDoneAt() == nil, slices.ContainsFunc(s.Tasks, hasFailed):
 		return slotcache.None

@@ -44,9 +44,13 @@ func (p *planner) dirty(s slot.Slot) bool {
 	return len(p.outdated(s)) > 0
 }
 
-// isSkipped reports whether the rollout leaves the slot alone, for example because of a partition.
-func isSkipped(svc *clusterpb.Service, s slot.Slot) bool {
-	return kubepod.RolloutSkips(svc.GetSpec(), s.Number)
+// skips reports whether the rollout leaves the slot alone, for example because of a partition.
+func (p *planner) skips(s slot.Slot) bool { return kubepod.RolloutSkips(p.svc.GetSpec(), s.Number) }
+
+// awaitsUser reports whether a skipped slot keeps the rollout from completing. Completion would make the new spec the
+// last fully rolled out spec, which the slots within a partition get.
+func (p *planner) awaitsUser(s slot.Slot) bool {
+	return p.skips(s) && (p.dirty(s) || s.Node == "" && s.Serving() == nil)
 }
 
 // givenUp reports whether the slot's last task will not be restarted. Canaries are ignored, because they
@@ -76,7 +80,7 @@ func (p *planner) waiting() (out []slot.Slot) {
 	for _, s := range p.slots {
 		switch {
 		case rollout.Progress(p.status, s.Number) != nil || !p.dirty(s) && !p.unproven(s):
-		case slices.ContainsFunc(withoutLost(s.Tasks, p.nodes.Node), func(t *clusterpb.Task) bool { return !isBroken(p, t) }):
+		case slices.ContainsFunc(withoutLost(s.Tasks, p.nodes.Node), func(t *clusterpb.Task) bool { return !p.isBroken(t) }):
 			serving = append(serving, s)
 		case slices.ContainsFunc(s.Wanted(), slot.Unplaceable) && p.inCanaryPhase():
 			unplaced = append(unplaced, s)

@@ -25,9 +25,9 @@ func (p *planner) startSlots() {
 		p.status.Blocked = p.unmet
 		return
 	}
-	available, together := p.slotsToStart(len(waiting)), replacesBrokenTogether(p)
+	available, together := p.slotsToStart(len(waiting)), p.replacesBrokenTogether()
 	for i, s := range waiting {
-		if i >= available && (!together || hasFallback(p, s)) {
+		if i >= available && (!together || p.hasFallback(s)) {
 			continue
 		}
 		p.status.Progress = append(p.status.GetProgress(), &clusterpb.SlotUpdate{Slot: s.Number, NodeId: s.Node, StartedAt: timestamppb.New(p.now)})

@@ -101,7 +101,6 @@ type planner struct {
 	reportDelay time.Duration
 	// change classifies the rollout.
 	change func() guard.Change
-	ports  portCheck
 	// unmet describes the service's unmet dependency, if any.
 	unmet string
 
@@ -133,8 +132,7 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 	}
 	p.paths = reachability.Lazy(nodes.Nodes())
 	p.change = sync.OnceValue(func() guard.Change { return guard.ChangeOf(svc) })
-	p.ports = portCheck{svc: svc, change: p.change, now: now, wake: p.wake}
-	p.slots = slices.DeleteFunc(slices.Clone(p.slots), func(s slot.Slot) bool { return isSkipped(p.svc, s) })
+	p.slots = slices.DeleteFunc(slices.Clone(p.slots), p.skips)
 	for _, e := range p.status.GetProgress() {
 		if e.GetErr() != "" {
 			p.reasons++
@@ -148,7 +146,7 @@ func newPlanner(svc *clusterpb.Service, tasks []*clusterpb.Task, nodes slot.Clus
 func (p *planner) plan() {
 	p.status.Blocked = "" // a later step sets it again if the rollout is still blocked
 	p.stopStaleCanaries()
-	skipDrains(p)
+	p.skipDrains()
 	switch is := p.status.GetState(); {
 	case rollout.IsPaused(is):
 		p.stopReplacedTasks() // let the started slots finish
@@ -168,7 +166,7 @@ func (p *planner) plan() {
 	case p.tooManyFailures():
 		p.status.Blocked = ""
 		p.applyFailureAction()
-	case awaitsVerdict && p.change() != guard.Return && anyHasFallback(p):
+	case awaitsVerdict && p.change() != guard.Return && slices.ContainsFunc(p.slots, p.hasFallback):
 		return
 	default:
 		p.promote()
@@ -202,7 +200,7 @@ func (p *planner) countSlots() {
 		}
 	}
 	for _, s := range p.all {
-		if isSkipped(p.svc, s) && p.dirty(s) {
+		if p.skips(s) && p.dirty(s) {
 			p.status.Slots++
 		}
 	}

@@ -39,7 +39,7 @@ func (p *planner) watch() {
 }
 
 func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
-	if hasRunOnce(p, s) {
+	if p.hasRunOnce(s) {
 		e.DoneAt = cmp.Or(e.GetDoneAt(), timestamppb.New(p.now))
 		return
 	}
@@ -62,13 +62,13 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 		e.RunningAt, e.DoneAt, e.TaskId, e.Err = nil, timestamppb.New(p.now), t.GetId(), ""
 		return
 	}
-	if !p.ports.works(t) || p.strands(s, t) != "" {
-		p.status.Blocked = cmp.Or(p.status.GetBlocked(), p.ports.blockedBy(t))
+	if !p.works(t) || p.strands(s, t) != "" {
+		p.reportPortWait(t)
 		if e.GetDoneAt() != nil { // the finished slot's task was lost or moved: monitor the replacement
 			e.StartedAt, e.DoneAt = timestamppb.New(p.now), nil
 		}
 		e.RunningAt = nil
-		switch w := p.ports.waitFor(t); {
+		switch w := p.portWaitOf(t); {
 		case len(w.ports) > 0 && !w.required: // that wait ends by itself
 		case waitsOutFailures(p):
 			checkOverdue(p, e, s)
@@ -96,7 +96,7 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 
 // hasRunOnce reports whether a slot's new task has exited with status 0 for good, as the last earlier task that ran did too.
 // The service is then meant to exit.
-func hasRunOnce(p *planner, s slot.Slot) bool {
+func (p *planner) hasRunOnce(s slot.Slot) bool {
 	last := s.Newest()
 	if last.GetSpecVersion() != p.svc.GetSpecVersion() || last.GetStatus().GetState() != lifecycle.Complete || !p.givenUp(s) {
 		return false
@@ -141,7 +141,7 @@ func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
 	case p.reasons < maxReasons:
 		p.reasons++
 		t := p.upToDateTask(s)
-		e.Err = describeOverdue(p, t, allowed, p.strands(s, t))
+		e.Err = p.describeOverdue(t, allowed, p.strands(s, t))
 	}
 }
 
@@ -160,8 +160,8 @@ func (p *planner) failure(e *clusterpb.SlotUpdate, s slot.Slot) (*clusterpb.Task
 			return t, "unhealthy"
 		case lifecycle.Unready(t) && slot.Uptime(t, p.now) < spec.Monitor(p.cfg):
 			return t, t.GetStatus().GetMessage()
-		case p.ports.failure(t) != "":
-			return t, p.ports.failure(t)
+		case p.portFailure(t) != "":
+			return t, p.portFailure(t)
 		}
 	}
 	return nil, ""
@@ -218,7 +218,7 @@ func (p *planner) checkDeadline(e *clusterpb.SlotUpdate, s slot.Slot) {
 		p.wake(end)
 		return
 	}
-	p.fail(e, t, describeOverdue(p, t, allowed, ""))
+	p.fail(e, t, p.describeOverdue(t, allowed, ""))
 }
 
 func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, reason string) {
@@ -230,8 +230,8 @@ func (p *planner) fail(e *clusterpb.SlotUpdate, t *clusterpb.Task, reason string
 }
 
 // describeOverdue describes a slot's task at the progress deadline. cause is "" unless the task itself is not the cause.
-func describeOverdue(p *planner, t *clusterpb.Task, allowed time.Duration, cause string) string {
-	if text := p.ports.describe(t); text != "" && cause == "" {
+func (p *planner) describeOverdue(t *clusterpb.Task, allowed time.Duration, cause string) string {
+	if text := p.describePortWait(t); text != "" && cause == "" {
 		return fmt.Sprintf("after %s, it %s", allowed, text)
 	}
 	return fmt.Sprintf("not running after %s: %s", allowed, cmp.Or(cause, describeStuck(t)))

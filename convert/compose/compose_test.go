@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/txtar"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/goldentest"

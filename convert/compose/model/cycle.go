@@ -3,7 +3,7 @@ package model
 import (
 	"fmt"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // maxDepth limits the nesting of YAML values, because merge time grows faster than linearly with depth.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/textfile"

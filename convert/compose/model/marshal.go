@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // YAML returns the model as a single equivalent compose file. It omits the secret and config values

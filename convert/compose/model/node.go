@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"gopkg.in/yaml.v3"
+	"go.yaml.in/yaml/v3"
 )
 
 // node is a value as written in one file.

@@ -56,13 +56,13 @@ func Note(n *eventspb.Note) *raftpb.Change {
 
 func (tx *tx) applyAll(changes []*raftpb.Change) error {
 	for _, c := range changes {
-		if err := checkRehearsal(tx, c); err != nil {
+		if err := tx.checkRehearsal(c); err != nil {
 			return err
 		}
 		if err := tx.apply(c); err != nil {
 			return err
 		}
-		if err := updateHosts(tx); err != nil {
+		if err := tx.updateHosts(); err != nil {
 			return err
 		}
 	}
@@ -80,26 +80,26 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_CreateCluster:
 		return tx.createCluster(k.CreateCluster)
 	case *raftpb.Change_RaiseFormat:
-		return raiseFormat(tx, k.RaiseFormat)
+		return tx.raiseFormat(k.RaiseFormat)
 	case *raftpb.Change_PutClusterSpec:
 		return tx.putClusterSpec(k.PutClusterSpec)
 	case *raftpb.Change_RotateJoinSecret:
 		return tx.rotateJoinSecret(k.RotateJoinSecret)
 	case *raftpb.Change_CreateJoinToken:
-		return createJoinToken(tx, k.CreateJoinToken.GetToken())
+		return tx.createJoinToken(k.CreateJoinToken.GetToken())
 	case *raftpb.Change_UseJoinToken:
-		return useJoinToken(tx, k.UseJoinToken)
+		return tx.useJoinToken(k.UseJoinToken)
 	case *raftpb.Change_DeleteJoinToken:
-		deleteJoinToken(tx, k.DeleteJoinToken.GetId())
+		tx.deleteJoinToken(k.DeleteJoinToken.GetId())
 		return nil
 	case *raftpb.Change_PutTokenKeys:
-		return putTokenKeys(tx, k.PutTokenKeys)
+		return tx.putTokenKeys(k.PutTokenKeys)
 	case *raftpb.Change_RotateGossipKeys:
 		return tx.rotateGossipKeys(k.RotateGossipKeys)
 	case *raftpb.Change_StartRootRotation:
-		return startRootRotation(tx, k.StartRootRotation)
+		return tx.startRootRotation(k.StartRootRotation)
 	case *raftpb.Change_FinishRootRotation:
-		return finishRootRotation(tx, k.FinishRootRotation)
+		return tx.finishRootRotation(k.FinishRootRotation)
 	case *raftpb.Change_CreateNetwork:
 		return tx.createNetwork(k.CreateNetwork)
 	case *raftpb.Change_DeleteNetwork:
@@ -109,60 +109,60 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_DeleteFile:
 		return tx.deleteFile(k.DeleteFile)
 	case *raftpb.Change_PutUser:
-		return putUser(tx, k.PutUser.GetUser())
+		return tx.putUser(k.PutUser.GetUser())
 	case *raftpb.Change_DeleteUser:
-		return deleteUser(tx, k.DeleteUser.GetName())
+		return tx.deleteUser(k.DeleteUser.GetName())
 	case *raftpb.Change_PutBackupSpec:
-		return putBackupSpec(tx, k.PutBackupSpec)
+		return tx.putBackupSpec(k.PutBackupSpec)
 	case *raftpb.Change_RecordBackup:
-		recordBackup(tx, k.RecordBackup)
+		tx.recordBackup(k.RecordBackup)
 		return nil
 	case *raftpb.Change_CreateBackupKey:
-		return createBackupKey(tx, k.CreateBackupKey.GetKey())
+		return tx.createBackupKey(k.CreateBackupKey.GetKey())
 	case *raftpb.Change_PutBackupSet:
-		return putBackupSet(tx, k.PutBackupSet.GetSet())
+		return tx.putBackupSet(k.PutBackupSet.GetSet())
 	case *raftpb.Change_CreateReceiver:
-		return createReceiver(tx, k.CreateReceiver)
+		return tx.createReceiver(k.CreateReceiver)
 	case *raftpb.Change_DeleteReceiver:
-		return deleteReceiver(tx, k.DeleteReceiver.GetName())
+		return tx.deleteReceiver(k.DeleteReceiver.GetName())
 	case *raftpb.Change_QueueNotifications:
-		queueNotifications(tx, k.QueueNotifications)
+		tx.queueNotifications(k.QueueNotifications)
 		return nil
 	case *raftpb.Change_RecordDelivery:
-		recordDelivery(tx, k.RecordDelivery)
+		tx.recordDelivery(k.RecordDelivery)
 		return nil
 	case *raftpb.Change_PutSilence:
-		return putSilence(tx, k.PutSilence.GetSilence())
+		return tx.putSilence(k.PutSilence.GetSilence())
 	case *raftpb.Change_DeleteSilence:
-		deleteSilence(tx, k.DeleteSilence)
+		tx.deleteSilence(k.DeleteSilence)
 		return nil
 	case *raftpb.Change_CreateVolume:
-		return createVolume(tx, k.CreateVolume)
+		return tx.createVolume(k.CreateVolume)
 	case *raftpb.Change_UpdateVolume:
-		return updateVolume(tx, k.UpdateVolume)
+		return tx.updateVolume(k.UpdateVolume)
 	case *raftpb.Change_RemoveVolumeCopy:
-		return removeVolumeCopy(tx, k.RemoveVolumeCopy)
+		return tx.removeVolumeCopy(k.RemoveVolumeCopy)
 	case *raftpb.Change_StartVolumeMove:
-		return startVolumeMove(tx, k.StartVolumeMove)
+		return tx.startVolumeMove(k.StartVolumeMove)
 	case *raftpb.Change_AdvanceVolumeMove:
-		return advanceVolumeMove(tx, k.AdvanceVolumeMove)
+		return tx.advanceVolumeMove(k.AdvanceVolumeMove)
 	case *raftpb.Change_ChooseVolumeCopy:
-		return chooseVolumeCopy(tx, k.ChooseVolumeCopy)
+		return tx.chooseVolumeCopy(k.ChooseVolumeCopy)
 	case *raftpb.Change_SetVolumeStatus:
-		return setVolumeStatus(tx, k.SetVolumeStatus)
+		return tx.setVolumeStatus(k.SetVolumeStatus)
 	case *raftpb.Change_RemoveVolume:
-		return removeVolume(tx, k.RemoveVolume)
+		return tx.removeVolume(k.RemoveVolume)
 	case *raftpb.Change_PutVolumeRestores:
-		return putVolumeRestores(tx, k.PutVolumeRestores)
+		return tx.putVolumeRestores(k.PutVolumeRestores)
 	case *raftpb.Change_SetDataRestore:
-		return setDataRestore(tx, k.SetDataRestore.GetRestore())
+		return tx.setDataRestore(k.SetDataRestore.GetRestore())
 	case *raftpb.Change_CancelVolumeOrders:
-		cancelVolumeOrders(tx)
+		tx.cancelVolumeOrders()
 		return nil
 	case *raftpb.Change_SetPublishedHost:
-		return setPublishedHost(tx, k.SetPublishedHost)
+		return tx.setPublishedHost(k.SetPublishedHost)
 	case *raftpb.Change_SetRecovery:
-		return setRecovery(tx, k.SetRecovery.GetRecovery())
+		return tx.setRecovery(k.SetRecovery.GetRecovery())
 	case *raftpb.Change_PutNode:
 		return tx.putNode(k.PutNode)
 	case *raftpb.Change_ObserveNode:
@@ -176,40 +176,40 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 	case *raftpb.Change_SetUpdateStatus:
 		return tx.setUpdateStatus(k.SetUpdateStatus)
 	case *raftpb.Change_SetRebalanceStatus:
-		return setRebalanceStatus(tx, k.SetRebalanceStatus)
+		return tx.setRebalanceStatus(k.SetRebalanceStatus)
 	case *raftpb.Change_SetImageChecks:
-		return setImageChecks(tx, k.SetImageChecks)
+		return tx.setImageChecks(k.SetImageChecks)
 	case *raftpb.Change_PauseService:
-		return pauseService(tx, k.PauseService)
+		return tx.pauseService(k.PauseService)
 	case *raftpb.Change_AutoscaleService:
-		return autoscaleService(tx, k.AutoscaleService)
+		return tx.autoscaleService(k.AutoscaleService)
 	case *raftpb.Change_SetJobStatus:
-		return setJobStatus(tx, k.SetJobStatus)
+		return tx.setJobStatus(k.SetJobStatus)
 	case *raftpb.Change_ChangeStack:
-		return changeStack(tx, k.ChangeStack)
+		return tx.changeStack(k.ChangeStack)
 	case *raftpb.Change_WriteVolatile:
-		return writeVolatile(tx, k.WriteVolatile)
+		return tx.writeVolatile(k.WriteVolatile)
 	case *raftpb.Change_SweepStack:
-		sweepStack(tx, k.SweepStack.GetName())
+		tx.sweepStack(k.SweepStack.GetName())
 		return nil
 	case *raftpb.Change_CreateRouteKeys:
-		createRouteKeys(tx, k.CreateRouteKeys.GetKeys())
+		tx.createRouteKeys(k.CreateRouteKeys.GetKeys())
 		return nil
 	case *raftpb.Change_SetCertificate:
-		setCertificate(tx, k.SetCertificate)
+		tx.setCertificate(k.SetCertificate)
 		return nil
 	case *raftpb.Change_CreateTask:
 		return tx.createTask(k.CreateTask)
 	case *raftpb.Change_AssignTask:
 		return tx.assignTask(k.AssignTask)
 	case *raftpb.Change_ConnectTask:
-		return connectTask(tx, k.ConnectTask)
+		return tx.connectTask(k.ConnectTask)
 	case *raftpb.Change_DisconnectTask:
-		return disconnectTask(tx, k.DisconnectTask)
+		return tx.disconnectTask(k.DisconnectTask)
 	case *raftpb.Change_PutEndpoint:
-		return putEndpoint(tx, k.PutEndpoint)
+		return tx.putEndpoint(k.PutEndpoint)
 	case *raftpb.Change_DeleteEndpoint:
-		deleteEndpoint(tx, k.DeleteEndpoint)
+		tx.deleteEndpoint(k.DeleteEndpoint)
 		return nil
 	case *raftpb.Change_SetDesired:
 		return tx.setDesired(k.SetDesired)

@@ -129,7 +129,7 @@ func PutBackupSet(b *clusterpb.BackupSet) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutBackupSet{PutBackupSet: &raftpb.PutBackupSet{Set: b}}}
 }
 
-func createBackupKey(tx *tx, key []byte) error {
+func (tx *tx) createBackupKey(key []byte) error {
 	old := tx.secrets.one()
 	if old == nil {
 		return noCluster()
@@ -143,7 +143,7 @@ func createBackupKey(tx *tx, key []byte) error {
 }
 
 // replaceBackupKey keeps the old key and the backup sets, because the older backups remain in use.
-func replaceBackupKey(tx *tx, key []byte) {
+func (tx *tx) replaceBackupKey(key []byte) {
 	next := shallow(tx.secrets.one())
 	if old := next.GetBackupKey(); len(old) > 0 {
 		next.FormerBackupKeys = append(slices.Clone(next.GetFormerBackupKeys()), old)
@@ -152,7 +152,7 @@ func replaceBackupKey(tx *tx, key []byte) {
 	tx.setSecrets(next)
 }
 
-func putBackupSet(tx *tx, next *clusterpb.BackupSet) error {
+func (tx *tx) putBackupSet(next *clusterpb.BackupSet) error {
 	if name := next.GetName(); name == "" || strings.ContainsRune(name, 0) {
 		return reject(invalid, "a backup set needs a name")
 	}
@@ -161,14 +161,14 @@ func putBackupSet(tx *tx, next *clusterpb.BackupSet) error {
 	case old.GetVersion() != next.GetVersion():
 		return reject(conflict, "the backup set %s was changed meanwhile", next.GetName())
 	case len(next.GetSeries()) > 0:
-		storeBackupSet(tx, proto.CloneOf(next))
+		tx.storeBackupSet(proto.CloneOf(next))
 	case exists:
 		remove(tx, &tx.backupSets, old)
 	}
 	return nil
 }
 
-func storeBackupSet(tx *tx, b *clusterpb.BackupSet) {
+func (tx *tx) storeBackupSet(b *clusterpb.BackupSet) {
 	b.Version = tx.index
 	if b.GetCreatedAt() == nil {
 		b.CreatedAt, b.Location = timestamppb.New(tx.now), BackupLocation(tx.cluster.one())
@@ -181,7 +181,7 @@ func storeBackupSet(tx *tx, b *clusterpb.BackupSet) {
 
 // resetBackupSets discards the results that refer to another destination. It keeps the series, because the repositories
 // may have been copied to the new destination.
-func resetBackupSets(tx *tx) {
+func (tx *tx) resetBackupSets() {
 	for _, old := range slices.Collect(tx.backupSets.all()) {
 		if old.GetLocation() == BackupLocation(tx.cluster.one()) {
 			continue
@@ -191,18 +191,18 @@ func resetBackupSets(tx *tx) {
 			series.Test = nil
 			series.Status = nil
 		}
-		storeBackupSet(tx, b)
+		tx.storeBackupSet(b)
 	}
 }
 
 // moveBackupSeries assigns the series of a moved volume to the copy on the target.
-func moveBackupSeries(tx *tx, v *clusterpb.Volume) {
+func (tx *tx) moveBackupSeries(v *clusterpb.Volume) {
 	old, _ := tx.backupSets.get(v.GetId())
 	source, _ := tx.nodes.get(v.GetMove().GetSource())
 	target, _ := tx.nodes.get(v.GetMove().GetTarget())
 	b, moved := proto.CloneOf(old), volume.CopyOn(target, v.GetId())
 	if series := BackupSeriesOf(b, volume.CopyOn(source, v.GetId())); series != nil {
 		series.NodeId, series.Hostname, series.CreatedAt = moved.GetNodeId(), moved.GetHostname(), moved.GetCreatedAt()
-		storeBackupSet(tx, b)
+		tx.storeBackupSet(b)
 	}
 }

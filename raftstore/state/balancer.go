@@ -68,7 +68,7 @@ func Balancer(s *State, id string) (*clusterpb.Balancer, bool) { return objectsO
 
 // BalancerByName returns the balancer of a stack that has the name.
 func BalancerByName(s *State, stackName, name string) (*clusterpb.Balancer, bool) {
-	return balancerWith(objectsOf(s), balancerByName, stackName+"/"+name)
+	return objectsOf(s).balancerWith(balancerByName, stackName+"/"+name)
 }
 
 // Balancers yields all balancers, ordered by ID.
@@ -80,7 +80,7 @@ func StackBalancers(s *State, stackName string) iter.Seq[*clusterpb.Balancer] {
 }
 
 // balancerWith returns the first balancer that has the index value.
-func balancerWith(o *objects, index int, value string) (*clusterpb.Balancer, bool) {
+func (o *objects) balancerWith(index int, value string) (*clusterpb.Balancer, bool) {
 	for b := range o.balancers.with(index, value) {
 		return b, true
 	}
@@ -89,7 +89,7 @@ func balancerWith(o *objects, index int, value string) (*clusterpb.Balancer, boo
 
 // removeBalancers removes the balancers that a change retires. If the change removes the stack, all of the stack's
 // balancers are removed.
-func removeBalancers(tx *tx, c *raftpb.ChangeStack) {
+func (tx *tx) removeBalancers(c *raftpb.ChangeStack) {
 	// Collect first, because the table must not be written during iteration.
 	for _, b := range slices.Collect(tx.balancers.with(balancerByStack, c.GetName())) {
 		retired := func(ref *clusterpb.ObjectRef) bool {
@@ -102,9 +102,9 @@ func removeBalancers(tx *tx, c *raftpb.ChangeStack) {
 }
 
 // putBalancers creates or replaces the balancers of a change.
-func putBalancers(tx *tx, c *raftpb.ChangeStack) error {
+func (tx *tx) putBalancers(c *raftpb.ChangeStack) error {
 	for _, p := range c.GetBalancers() {
-		if err := putBalancer(tx, c.GetName(), p); err != nil {
+		if err := tx.putBalancer(c.GetName(), p); err != nil {
 			errCause, message := split(err)
 			return reject(errCause, "balancer %s: %s", balancerName(p.GetSpec()), message)
 		}
@@ -112,9 +112,9 @@ func putBalancers(tx *tx, c *raftpb.ChangeStack) error {
 	return nil
 }
 
-func putBalancer(tx *tx, stackName string, p *raftpb.PutBalancer) error {
+func (tx *tx) putBalancer(stackName string, p *raftpb.PutBalancer) error {
 	old, exists := tx.balancers.get(p.GetId())
-	other, taken := balancerWith(&tx.objects, balancerByName, balancerName(p.GetSpec()))
+	other, taken := tx.balancerWith(balancerByName, balancerName(p.GetSpec()))
 	switch {
 	case p.GetId() == "" || p.GetSpec().GetName() == "":
 		return reject(invalid, "it needs an id and a name")
@@ -128,10 +128,10 @@ func putBalancer(tx *tx, stackName string, p *raftpb.PutBalancer) error {
 		b.CreatedAt = timestamppb.New(tx.now)
 	}
 	var err error
-	if b.Virtual, err = balancerVirtual(tx, old, p.GetSpec()); err != nil {
+	if b.Virtual, err = tx.balancerVirtual(old, p.GetSpec()); err != nil {
 		return err
 	}
-	if b.Ports, err = publishBalancer(&tx.objects, old, p.GetSpec()); err != nil {
+	if b.Ports, err = tx.publishBalancer(old, p.GetSpec()); err != nil {
 		return err
 	}
 	if !proto.Equal(b, old) {
@@ -142,7 +142,7 @@ func putBalancer(tx *tx, stackName string, p *raftpb.PutBalancer) error {
 }
 
 // balancerVirtual returns the VIPs that a balancer gets with its next spec.
-func balancerVirtual(tx *tx, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (*clusterpb.Attachment, error) {
+func (tx *tx) balancerVirtual(old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (*clusterpb.Attachment, error) {
 	n, ok := tx.NetworkByName(next.GetNetwork())
 	switch {
 	case !ok:
@@ -154,7 +154,7 @@ func balancerVirtual(tx *tx, old *clusterpb.Balancer, next *clusterpb.BalancerSp
 	case old.GetVirtual().GetNetworkId() == n.GetId():
 		return old.GetVirtual(), nil
 	}
-	return chooseVirtual(tx, n)
+	return tx.chooseVirtual(n)
 }
 
 // nodePorts holds the allocation state while the published ports of one balancer are chosen.
@@ -167,7 +167,7 @@ type nodePorts struct {
 
 // publishBalancer returns the ports of a balancer's spec, with a number for each published port. If a port is already
 // in use, publishBalancer returns an error. An optional port is omitted instead.
-func publishBalancer(o *objects, old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (ports []*clusterpb.BalancerPort, err error) {
+func (o *objects) publishBalancer(old *clusterpb.Balancer, next *clusterpb.BalancerSpec) (ports []*clusterpb.BalancerPort, err error) {
 	if !slices.ContainsFunc(next.GetPorts(), func(p *clusterpb.BalancerPort) bool { return len(p.GetPublished()) > 0 }) {
 		return next.GetPorts(), nil
 	}
@@ -261,20 +261,20 @@ func (c nodePorts) check(key port.Key) error {
 	if slices.Contains(proxyPorts(), key) && c.hosts.has(hostRouted, "") {
 		return rejectProxyPort(key)
 	}
-	return checkNodePort(c.objects, key, c.old)
+	return c.checkNodePort(key, c.old)
 }
 
 // checkNodePort rejects a port that is already published by a balancer, unless that balancer is the "self" argument.
-func checkNodePort(o *objects, key port.Key, self *clusterpb.Balancer) error {
-	if b, ok := balancerWith(o, balancerByPort, key.String()); ok && b != self {
+func (o *objects) checkNodePort(key port.Key, self *clusterpb.Balancer) error {
+	if b, ok := o.balancerWith(balancerByPort, key.String()); ok && b != self {
 		return reject(alreadyExists, "port %s is published by Kubernetes Service %s", key, balancerName(b.GetSpec()))
 	}
 	return nil
 }
 
 // checkBalancersIn rejects the removal of a network that a balancer uses.
-func checkBalancersIn(o *objects, n *clusterpb.Network) error {
-	b, used := balancerWith(o, balancerByNetwork, n.GetSpec().GetName())
+func (o *objects) checkBalancersIn(n *clusterpb.Network) error {
+	b, used := o.balancerWith(balancerByNetwork, n.GetSpec().GetName())
 	if n.GetId() == network.Ingress {
 		b, used = o.balancers.first(balancerByPort)
 	}

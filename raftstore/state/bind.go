@@ -16,7 +16,7 @@ const maxWrittenBinds = 512
 
 // recordBinds adds the bind mounts of a started task to its node. No watcher is notified: the entries matter only after
 // the task is gone.
-func recordBinds(tx *tx, t *clusterpb.Task) {
+func (tx *tx) recordBinds(t *clusterpb.Task) {
 	if !hostdata.Started(t) || !feature.DataPlacement.In(tx.cluster.one()) {
 		return
 	}

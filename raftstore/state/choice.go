@@ -23,13 +23,13 @@ const (
 )
 
 // recordChoice records that the copy on n, or none if n is nil, has superseded the others.
-func recordChoice(tx *tx, v *clusterpb.Volume, n *clusterpb.Node) {
+func (tx *tx) recordChoice(v *clusterpb.Volume, n *clusterpb.Node) {
 	if !feature.CopyChoices.In(tx.cluster.one()) {
 		return
 	}
 	made := &clusterpb.CopyChoice{
 		ClusterId: tx.cluster.one().GetId(), Version: tx.index, At: timestamppb.New(tx.now),
-		PerNode: perNodeVolumes(&tx.objects, n)[v.GetId()],
+		PerNode: tx.perNodeVolumes(n)[v.GetId()],
 	}
 	if n != nil {
 		made.Kept = volume.CopyOn(n, v.GetId())
@@ -46,21 +46,21 @@ func recordChoice(tx *tx, v *clusterpb.Volume, n *clusterpb.Node) {
 
 // recordEarlierChoices records the choices from before state format 6. They get the lowest version, because the state
 // may be from a backup that precedes the choices on the nodes.
-func recordEarlierChoices(tx *tx) {
+func (tx *tx) recordEarlierChoices() {
 	for _, old := range slices.Collect(tx.Volumes()) {
 		if len(old.GetCopies()) == 0 || len(volume.Missing(old)) > 0 {
 			continue
 		}
 		v := proto.CloneOf(old)
-		recordChoice(tx, v, soleVolumeHolder(&tx.objects, v.GetId()))
+		tx.recordChoice(v, tx.soleVolumeHolder(v.GetId()))
 		v.Choice.Version, v.Choice.At = 1, cmp.Or(v.GetChoice().GetKept().GetCreatedAt(), v.GetUpdatedAt())
 		v.Choice.Failover = slices.ContainsFunc(v.GetCopies(), (*clusterpb.VolumeCopy).GetFenced)
-		putVolume(tx, v)
+		tx.putVolume(v)
 	}
 }
 
 // setMove replaces a volume's move, and keeps the record of the failovers that have given up writes.
-func setMove(tx *tx, v *clusterpb.Volume, m *clusterpb.VolumeMove) {
+func (tx *tx) setMove(v *clusterpb.Volume, m *clusterpb.VolumeMove) {
 	if feature.CopyChoices.In(tx.cluster.one()) {
 		earlier := slices.DeleteFunc(choice.Failovers(v), (*clusterpb.VolumeMove).GetSynced)
 		v.EarlierFailovers = earlier[max(0, len(earlier)-maxChoiceHistory):]
@@ -86,30 +86,30 @@ func recordFailover(v *clusterpb.Volume) {
 
 // completeEmptyChoices makes the first copy after "volume choose --empty" the kept one. Otherwise a recovery would
 // start empty again. The version stays, because no user has chosen that copy over those of later choices.
-func completeEmptyChoices(tx *tx, n *clusterpb.Node) {
+func (tx *tx) completeEmptyChoices(n *clusterpb.Node) {
 	for _, reported := range n.GetVolumes() {
 		old, _ := tx.Volume(reported.GetSpec().GetName())
 		isEmpty := old.GetChoice() != nil && old.GetChoice().GetKept() == nil
-		if isEmpty && slices.ContainsFunc(clusterCopies(&tx.objects, old.GetId()), presentOn(n.GetId())) {
+		if isEmpty && slices.ContainsFunc(tx.clusterCopies(old.GetId()), presentOn(n.GetId())) {
 			v := proto.CloneOf(old)
 			v.Choice.Kept, v.Choice.At = volume.CopyOn(n, v.GetId()), timestamppb.New(tx.now)
-			putVolume(tx, v)
+			tx.putVolume(v)
 		}
 	}
 }
 
 // recordMove makes a volume's choice follow the kept copy to the target of a completed move.
-func recordMove(tx *tx, v *clusterpb.Volume) {
+func (tx *tx) recordMove(v *clusterpb.Volume) {
 	target, isMember := tx.nodes.get(v.GetMove().GetTarget())
 	hasMoved := v.GetMove().GetPhase() == volume.Done && !v.GetMove().GetFailover()
 	if hasMoved && isMember && v.GetChoice() != nil {
-		recordChoice(tx, v, target)
+		tx.recordChoice(v, target)
 	}
 }
 
 // recoverChoices takes the choices that a recovery has lost from a node's report. The arguments are the old and the
 // next version of the node.
-func recoverChoices(tx *tx, old, next *clusterpb.Node) {
+func (tx *tx) recoverChoices(old, next *clusterpb.Node) {
 	if tx.cluster.one().GetRecovery() == nil {
 		return
 	}
@@ -119,7 +119,7 @@ func recoverChoices(tx *tx, old, next *clusterpb.Node) {
 		if reported.GetChoice() == nil && recorded.GetChoice() == nil && len(recorded.GetAwaitedNodes()) == 0 {
 			continue
 		}
-		v, err := editVolume(tx, name)
+		v, err := tx.editVolume(name)
 		if err != nil {
 			continue
 		}
@@ -127,32 +127,32 @@ func recoverChoices(tx *tx, old, next *clusterpb.Node) {
 		v.AwaitedNodes = slices.DeleteFunc(v.GetAwaitedNodes(), func(id string) bool { return id == next.GetId() })
 		isNew := choice.IsLater(reported.GetChoice(), volume.On(old, name).GetChoice())
 		switch {
-		case isNew && mayRecoverChoice(tx, v, reported.GetChoice(), next):
+		case isNew && tx.mayRecoverChoice(v, reported.GetChoice(), next):
 			v.Choice = reported.GetChoice()
-			applyChoice(tx, v)
+			tx.applyChoice(v)
 		case !volume.Superseded(v, next.GetId()) && choice.Superseded(v.GetChoice(), volume.CopyOn(next, name)) != nil:
-			applyChoice(tx, v) // the recovered state had no record of this copy
+			tx.applyChoice(v) // the recovered state had no record of this copy
 		}
 		if !proto.Equal(v, before) {
-			putVolume(tx, v)
+			tx.putVolume(v)
 		}
 	}
 }
 
 // mayRecoverChoice reports whether a reported choice is from the log entries that a recovery has lost. It must not
 // supersede another node's copy that may have been in use since: only a user gives up those writes.
-func mayRecoverChoice(tx *tx, v *clusterpb.Volume, made *clusterpb.CopyChoice, reporter *clusterpb.Node) bool {
+func (tx *tx) mayRecoverChoice(v *clusterpb.Volume, made *clusterpb.CopyChoice, reporter *clusterpb.Node) bool {
 	recovery := tx.cluster.one().GetRecovery()
 	isLost := choice.IsLater(made, v.GetChoice()) && made.GetVersion() < recovery.GetEpoch()
 	isValid := made.GetClusterId() == tx.cluster.one().GetId() && proto.Size(made) <= maxChoiceBytes
 	displaces := func(c *clusterpb.VolumeCopy) bool {
-		return c.GetNodeId() != reporter.GetId() && choice.Superseded(made, c) != nil && usedSinceRecovery(tx, v, c)
+		return c.GetNodeId() != reporter.GetId() && choice.Superseded(made, c) != nil && tx.usedSinceRecovery(v, c)
 	}
-	return isLost && isValid && !slices.ContainsFunc(volumeCopies(&tx.objects, v.GetId()), displaces)
+	return isLost && isValid && !slices.ContainsFunc(tx.volumeCopies(v.GetId()), displaces)
 }
 
 // usedSinceRecovery reports whether a copy may have served after the recovery's wait for reports.
-func usedSinceRecovery(tx *tx, v *clusterpb.Volume, c *clusterpb.VolumeCopy) bool {
+func (tx *tx) usedSinceRecovery(v *clusterpb.Volume, c *clusterpb.VolumeCopy) bool {
 	n, _ := tx.nodes.get(c.GetNodeId())
 	recovered, since := tx.cluster.one().GetRecovery().GetAt().AsTime(), n.GetStatus().GetSince().AsTime()
 	if c.GetMissing() || tx.now.Sub(recovered) <= choice.ReportWait {
@@ -172,7 +172,7 @@ func usedSinceRecovery(tx *tx, v *clusterpb.Volume, c *clusterpb.VolumeCopy) boo
 
 // applyChoice makes the records of a volume's copies match its choice. If no copy remains, the kept one is missing, so
 // that no task starts with an empty volume.
-func applyChoice(tx *tx, v *clusterpb.Volume) {
+func (tx *tx) applyChoice(v *clusterpb.Volume) {
 	made, kept := v.GetChoice(), v.GetChoice().GetKept()
 	copies := slices.DeleteFunc(v.GetCopies(), func(c *clusterpb.VolumeCopy) bool { return choice.Same(c, kept) })
 	for n := range tx.nodes.all() {

@@ -30,14 +30,14 @@ func SetClock() *raftpb.Change {
 
 // setTime sets the time of tx to the command's proposal time (now). s is the state before the command. setTime sets the
 // clock back if necessary.
-func setTime(tx *tx, s *State, now time.Time) {
+func (tx *tx) setTime(s *State, now time.Time) {
 	switch {
 	case s.IsAhead(now):
 		tx.now = now
 		for _, t := range tx.tables() {
 			t.shiftTimes(tx, s.Time.Sub(now))
 		}
-		shiftCredentials(tx, s.Time.Sub(now))
+		tx.shiftCredentials(s.Time.Sub(now))
 	case now.Before(s.Time):
 		tx.now = s.Time
 	default:

@@ -77,7 +77,7 @@ func (tx *tx) createCluster(c *raftpb.CreateCluster) error {
 		GossipKeys:    c.GetGossipKeys(),
 		GossipKeysAt:  now,
 	})
-	return setUnlockKey(tx, c.GetUnlockKey())
+	return tx.setUnlockKey(c.GetUnlockKey())
 }
 
 func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
@@ -97,9 +97,9 @@ func (tx *tx) putClusterSpec(p *raftpb.PutClusterSpec) error {
 	c.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
 	if !proto.Equal(old.GetSpec().GetOidc(), c.GetSpec().GetOidc()) {
-		applyOIDCSettingsToAll(tx)
+		tx.applyOIDCSettingsToAll()
 	}
-	return setUnlockKey(tx, p.GetUnlockKey())
+	return tx.setUnlockKey(p.GetUnlockKey())
 }
 
 // RaiseFormat moves the cluster to a newer state format, provided that the readers argument contains the node IDs of
@@ -108,7 +108,7 @@ func RaiseFormat(to uint32, readers []string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RaiseFormat{RaiseFormat: &raftpb.RaiseFormat{Format: to, Readers: readers}}}
 }
 
-func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
+func (tx *tx) raiseFormat(r *raftpb.RaiseFormat) error {
 	old := tx.cluster.one()
 	if old == nil {
 		return noCluster()
@@ -125,11 +125,11 @@ func raiseFormat(tx *tx, r *raftpb.RaiseFormat) error {
 	c.Format, c.UpdatedAt = r.GetFormat(), timestamppb.New(tx.now)
 	set(tx, &tx.cluster, c)
 	if !feature.CopyChoices.In(old) && feature.CopyChoices.In(c) {
-		recordEarlierChoices(tx)
+		tx.recordEarlierChoices()
 	}
 	if !feature.ImageTags.In(old) {
 		for n := range tx.nodes.all() {
-			recordImageTags(tx, nil, n)
+			tx.recordImageTags(nil, n)
 		}
 	}
 	return nil
@@ -147,7 +147,7 @@ func FinishRootRotation(workerSecret, managerSecret string) *raftpb.Change {
 	}}
 }
 
-func startRootRotation(tx *tx, r *raftpb.StartRootRotation) error {
+func (tx *tx) startRootRotation(r *raftpb.StartRootRotation) error {
 	if err := tx.putClusterSpec(&raftpb.PutClusterSpec{Version: r.GetVersion(), Spec: r.GetSpec()}); err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func startRootRotation(tx *tx, r *raftpb.StartRootRotation) error {
 
 // finishRootRotation rechecks the nodes, because a node may have joined or another rotation may
 // have started since the leader's check.
-func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
+func (tx *tx) finishRootRotation(f *raftpb.FinishRootRotation) error {
 	old := tx.cluster.one()
 	if !rootca.MayFinish(old, tx.nodes.all()) {
 		return nil
@@ -183,7 +183,7 @@ func finishRootRotation(tx *tx, f *raftpb.FinishRootRotation) error {
 	secrets.JoinTokens = nil // they pin the old root
 	set(tx, &tx.cluster, c)
 	tx.setSecrets(secrets)
-	outdateGossipKeys(tx) // the gossip keys were stored together with the old root key
+	tx.outdateGossipKeys() // the gossip keys were stored together with the old root key
 	return nil
 }
 
@@ -192,7 +192,7 @@ func SetRecovery(r *clusterpb.Recovery) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetRecovery{SetRecovery: &raftpb.SetRecovery{Recovery: r}}}
 }
 
-func setRecovery(tx *tx, r *clusterpb.Recovery) error {
+func (tx *tx) setRecovery(r *clusterpb.Recovery) error {
 	old := tx.cluster.one()
 	if old == nil {
 		return noCluster()
@@ -266,7 +266,7 @@ func BackupSecret(s *State, b *clusterpb.BackupSpec) (content []byte, exists boo
 }
 
 // putBackupSpec does not change the cluster's version, which tracks only the cluster spec.
-func putBackupSpec(tx *tx, put *raftpb.PutBackupSpec) error {
+func (tx *tx) putBackupSpec(put *raftpb.PutBackupSpec) error {
 	old, next, key := tx.cluster.one(), put.GetSpec(), put.GetBackupKey()
 	if old == nil {
 		return noCluster()
@@ -286,15 +286,15 @@ func putBackupSpec(tx *tx, put *raftpb.PutBackupSpec) error {
 	}
 	set(tx, &tx.cluster, c)
 	if next != nil {
-		resetBackupSets(tx)
+		tx.resetBackupSets()
 	}
 	if len(key) > 0 {
-		replaceBackupKey(tx, key)
+		tx.replaceBackupKey(key)
 	}
 	return nil
 }
 
-func recordBackup(tx *tx, r *raftpb.RecordBackup) {
+func (tx *tx) recordBackup(r *raftpb.RecordBackup) {
 	old := tx.cluster.one()
 	if old.GetBackups() == nil || old.GetBackups().GetVersion() != r.GetVersion() {
 		return

@@ -27,17 +27,17 @@ const (
 )
 
 // RecordsCopies reports whether the cluster's state format has Volume.copies.
-func RecordsCopies(s *State) bool { return recordsCopies(objectsOf(s)) }
+func RecordsCopies(s *State) bool { return objectsOf(s).recordsCopies() }
 
-func recordsCopies(o *objects) bool { return feature.VolumeCopies.In(o.cluster.one()) }
+func (o *objects) recordsCopies() bool { return feature.VolumeCopies.In(o.cluster.one()) }
 
 // VolumeCopies returns the copies that may hold the current data of a volume. A copy qualifies if it was written to and
 // is not superseded, even if the copy is missing. Standalone copies qualify only if no other copy does.
 func VolumeCopies(s *State, name string) []*clusterpb.VolumeCopy {
-	if copies := clusterCopies(objectsOf(s), name); len(copies) > 0 {
+	if copies := objectsOf(s).clusterCopies(name); len(copies) > 0 {
 		return copies
 	}
-	copies := writtenCopies(objectsOf(s), name, true)
+	copies := objectsOf(s).writtenCopies(name, true)
 	for _, n := range VolumeHolders(s, name) {
 		if volume.Untracked(volume.On(n, name)) {
 			copies = append(copies, volume.CopyOn(n, name))
@@ -46,24 +46,24 @@ func VolumeCopies(s *State, name string) []*clusterpb.VolumeCopy {
 	return copies
 }
 
-func clusterCopies(o *objects, name string) []*clusterpb.VolumeCopy {
+func (o *objects) clusterCopies(name string) []*clusterpb.VolumeCopy {
 	v, _ := o.Volume(name)
-	return append(writtenCopies(o, name, false), volume.Missing(v)...)
+	return append(o.writtenCopies(name, false), volume.Missing(v)...)
 }
 
 // volumeCopies is [VolumeCopies] without untracked copies, which earlier releases ignore when they apply a command.
-func volumeCopies(o *objects, name string) []*clusterpb.VolumeCopy {
-	if copies := clusterCopies(o, name); len(copies) > 0 {
+func (o *objects) volumeCopies(name string) []*clusterpb.VolumeCopy {
+	if copies := o.clusterCopies(name); len(copies) > 0 {
 		return copies
 	}
-	return writtenCopies(o, name, true)
+	return o.writtenCopies(name, true)
 }
 
 // writtenCopies returns the reported copies that were written to and are not superseded: either the standalone copies,
 // or the others. Before state format 4, no standalone copy is reported as written.
-func writtenCopies(o *objects, name string, standalone bool) (copies []*clusterpb.VolumeCopy) {
+func (o *objects) writtenCopies(name string, standalone bool) (copies []*clusterpb.VolumeCopy) {
 	v, _ := o.Volume(name)
-	holders := volumeHolders(o, name)
+	holders := o.volumeHolders(name)
 	for _, n := range holders {
 		on := volume.On(n, name)
 		if volume.HasData(on) && on.GetStandalone() == standalone && !volume.Superseded(v, n.GetId()) && !hasRejoined(n, name, holders) {
@@ -142,7 +142,7 @@ func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Chang
 	}
 	paused := make(map[string]*raftpb.Change)
 	for _, n := range nodes {
-		perNode := perNodeVolumes(objectsOf(s), n)
+		perNode := objectsOf(s).perNodeVolumes(n)
 		for _, name := range DataOn(s, n) {
 			v, ok := s.Volume(name)
 			if volume.Availability(v) != volume.Active || perNode[name] && len(VolumeCopies(s, name)) > 1 {
@@ -163,7 +163,7 @@ func PauseVolumesOn(s *State, nodes ...*clusterpb.Node) (changes []*raftpb.Chang
 
 // perNodeVolumes has an entry for each volume that a service would write to on n. The entry is true if every
 // service that writes to the volume expects a separate copy on each node.
-func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
+func (o *objects) perNodeVolumes(n *clusterpb.Node) map[string]bool {
 	perNode := make(map[string]bool)
 	for svc := range o.services.all() {
 		for t := range spec.NextTasks(svc, o.tasks.with(taskByService, svc.GetId()), o.nodes.all()) {
@@ -180,26 +180,26 @@ func perNodeVolumes(o *objects, n *clusterpb.Node) map[string]bool {
 // recordLostCopies records the volume copies that a node reported before but no longer reports. The arguments are the
 // old and the next version of the node. The next version is nil if the node is being removed. Call recordLostCopies
 // before the node is changed in the state.
-func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
+func (tx *tx) recordLostCopies(old, next *clusterpb.Node) {
 	lost := slices.DeleteFunc(slices.Clone(old.GetVolumes()), func(nodeVolume *clusterpb.NodeVolume) bool {
 		return !isLost(nodeVolume, volume.On(next, nodeVolume.GetSpec().GetName()))
 	})
-	if len(lost) == 0 || !recordsCopies(&tx.objects) {
+	if len(lost) == 0 || !tx.recordsCopies() {
 		return
 	}
-	perNode, records := perNodeVolumes(&tx.objects, old), len(slices.Collect(tx.Volumes()))
+	perNode, records := tx.perNodeVolumes(old), len(slices.Collect(tx.Volumes()))
 	for _, nodeVolume := range lost {
 		name := nodeVolume.GetSpec().GetName()
-		v, err := editVolume(tx, name)
+		v, err := tx.editVolume(name)
 		_, mounted := perNode[name]
 		expendable := nodeVolume.GetAnonymous() != nil || v.GetVersion() == 0 && records >= maxVolumeRecords
 		if err != nil || expendable && !mounted {
 			continue
 		}
-		copies, c := volumeCopies(&tx.objects, name), volume.CopyOn(old, name)
+		copies, c := tx.volumeCopies(name), volume.CopyOn(old, name)
 		c.Missing, c.Superseded = true, volume.Superseded(v, old.GetId()) || !volume.Allows(v.GetMove(), old.GetId())
 		c.Fenced = supersededCopy(v, old.GetId()).GetFenced()
-		keepFenceReport(tx, v, old, c)
+		tx.keepFenceReport(v, old, c)
 		kept := slices.DeleteFunc(slices.Clone(v.GetCopies()), presentOn(old.GetId()))
 		needed := slices.ContainsFunc(copies, presentOn(old.GetId())) && (!perNode[name] || len(copies) == 1)
 		if nodeVolume.GetStandalone() && next != nil { // a node may remove its own volume, unless a service waits for it
@@ -215,7 +215,7 @@ func recordLostCopies(tx *tx, old, next *clusterpb.Node) {
 			records++
 		}
 		v.Copies = limitMissing(kept)
-		putVolume(tx, v)
+		tx.putVolume(v)
 	}
 }
 
@@ -237,7 +237,7 @@ func limitMissing(copies []*clusterpb.VolumeCopy) []*clusterpb.VolumeCopy {
 
 // recordFoundCopies updates the records of the volume copies that a node reports now but did not report before. The
 // arguments are the old and the next version of the node.
-func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
+func (tx *tx) recordFoundCopies(old, next *clusterpb.Node) {
 	for _, recorded := range slices.Collect(tx.Volumes()) {
 		if len(recorded.GetCopies()) == 0 {
 			continue
@@ -260,7 +260,7 @@ func recordFoundCopies(tx *tx, old, next *clusterpb.Node) {
 			v.Copies = append(v.GetCopies(), c)
 		}
 		if !proto.Equal(v, recorded) {
-			putVolume(tx, v)
+			tx.putVolume(v)
 		}
 	}
 }
@@ -271,9 +271,9 @@ func ChooseVolumeCopy(name, nodeID string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ChooseVolumeCopy{ChooseVolumeCopy: &raftpb.ChooseVolumeCopy{Name: name, NodeId: nodeID}}}
 }
 
-func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
+func (tx *tx) chooseVolumeCopy(choice *raftpb.ChooseVolumeCopy) error {
 	name := choice.GetName()
-	v, err := editVolume(tx, name)
+	v, err := tx.editVolume(name)
 	if err != nil {
 		return err
 	}
@@ -293,32 +293,32 @@ func chooseVolumeCopy(tx *tx, choice *raftpb.ChooseVolumeCopy) error {
 	if supersededCopy(v, choice.GetNodeId()).GetRemoved() {
 		return reject(precondition, "that copy of volume %s is being removed", name)
 	}
-	v.Copies = slices.Concat(v.GetCopies(), writtenCopies(&tx.objects, name, false), writtenCopies(&tx.objects, name, true))
+	v.Copies = slices.Concat(v.GetCopies(), tx.writtenCopies(name, false), tx.writtenCopies(name, true))
 	v.Copies = slices.DeleteFunc(v.GetCopies(), presentOn(choice.GetNodeId()))
 	for _, c := range v.GetCopies() {
 		c.Superseded = true
 	}
-	recordChoice(tx, v, n)
-	putVolume(tx, v)
+	tx.recordChoice(v, n)
+	tx.putVolume(v)
 	return nil
 }
 
 // SoleVolumeHolder returns the node that a volume can be moved from, or nil if there is not
 // exactly one. Before state format 3, every copy counts.
 func SoleVolumeHolder(s *State, name string) *clusterpb.Node {
-	return soleVolumeHolder(objectsOf(s), name)
+	return objectsOf(s).soleVolumeHolder(name)
 }
 
-func soleVolumeHolder(o *objects, name string) *clusterpb.Node {
+func (o *objects) soleVolumeHolder(name string) *clusterpb.Node {
 	v, _ := o.Volume(name)
-	if copies := volumeCopies(o, name); recordsCopies(o) && len(copies) > 0 {
+	if copies := o.volumeCopies(name); o.recordsCopies() && len(copies) > 0 {
 		if len(copies) > 1 || copies[0].GetMissing() {
 			return nil
 		}
 		n, _ := o.nodes.get(copies[0].GetNodeId())
 		return n
 	}
-	if holders := volumeHolders(o, name); len(holders) == 1 && !volume.Superseded(v, holders[0].GetId()) {
+	if holders := o.volumeHolders(name); len(holders) == 1 && !volume.Superseded(v, holders[0].GetId()) {
 		return holders[0]
 	}
 	return nil

@@ -72,10 +72,10 @@ func HasDocument(s *State, stackName, resourceAndName string) bool {
 
 // CheckDocuments returns a conflict if a document of the stack may have been written or deleted after index.
 func CheckDocuments(s *State, stackName string, index uint64) error {
-	return checkDocuments(objectsOf(s), stackName, index)
+	return objectsOf(s).checkDocuments(stackName, index)
 }
 
-func checkDocuments(o *objects, stackName string, index uint64) error {
+func (o *objects) checkDocuments(stackName string, index uint64) error {
 	record, _ := o.stacks.get(stackName)
 	version := record.GetDocumentsVersion()
 	if version == 0 {
@@ -88,7 +88,7 @@ func checkDocuments(o *objects, stackName string, index uint64) error {
 	return nil
 }
 
-func raiseWatermark(tx *tx) {
+func (tx *tx) raiseWatermark() {
 	tx.documents.put(&clusterpb.Document{Id: watermarkID, Version: tx.index})
 }
 
@@ -96,8 +96,8 @@ func raiseWatermark(tx *tx) {
 func ChangesDocuments(c *raftpb.ChangeStack) bool { return c != nil && c.DocumentsIndex != nil }
 
 // changeDocuments applies a change that comes from the Kubernetes API. The command returns its log index.
-func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
-	if err := checkDocuments(&tx.objects, c.GetName(), c.GetDocumentsIndex()); err != nil {
+func (tx *tx) changeDocuments(c *raftpb.ChangeStack) error {
+	if err := tx.checkDocuments(c.GetName(), c.GetDocumentsIndex()); err != nil {
 		return err
 	}
 	for _, id := range c.GetDeletedDocuments() {
@@ -106,7 +106,7 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 		}
 	}
 	if slices.Contains(c.GetDeletedDocuments(), namespaceID(c.GetName())) {
-		trimDocuments(tx, c.GetName(), 0, IsVolatile) // they may be newer than documents_index
+		tx.trimDocuments(c.GetName(), 0, IsVolatile) // they may be newer than documents_index
 	}
 	for _, d := range c.GetDocuments() {
 		if d.GetResource() == "" || d.GetName() == "" {
@@ -116,23 +116,23 @@ func changeDocuments(tx *tx, c *raftpb.ChangeStack) error {
 		d.Id, d.Version, d.Stack = DocumentID(c.GetName(), d), tx.index, c.GetName()
 		set(tx, &tx.documents, d)
 	}
-	if err := setSuccessors(tx, c.GetSuccessors()); err != nil {
+	if err := tx.setSuccessors(c.GetSuccessors()); err != nil {
 		return err
 	}
-	if err := setTaskMetadata(tx, c); err != nil {
+	if err := tx.setTaskMetadata(c); err != nil {
 		return err
 	}
 	if c.GetName() == "" {
-		raiseWatermark(tx)
+		tx.raiseWatermark()
 		tx.changed = true
-	} else if err := changeStackObjects(tx, c); err != nil {
+	} else if err := tx.changeStackObjects(c); err != nil {
 		return err
 	}
 	tx.resultID = strconv.FormatUint(tx.index, 10)
 	return nil
 }
 
-func setTaskMetadata(tx *tx, c *raftpb.ChangeStack) error {
+func (tx *tx) setTaskMetadata(c *raftpb.ChangeStack) error {
 	for _, id := range slices.Sorted(maps.Keys(c.GetTaskMetadata())) {
 		old, _ := tx.tasks.get(id)
 		if svc, ok := tx.services.get(old.GetServiceId()); !ok || c.GetName() == "" || stack.Of(svc.GetSpec()) != c.GetName() {
@@ -146,12 +146,12 @@ func setTaskMetadata(tx *tx, c *raftpb.ChangeStack) error {
 	return nil
 }
 
-func setSuccessors(tx *tx, successors map[string]*raftpb.CreateVolume) error {
+func (tx *tx) setSuccessors(successors map[string]*raftpb.CreateVolume) error {
 	for _, name := range slices.Sorted(maps.Keys(successors)) {
 		v, recorded := tx.Volume(name)
 		if !recorded {
 			var err error
-			if v, err = editVolume(tx, name); err != nil {
+			if v, err = tx.editVolume(name); err != nil {
 				return reject(conflict, "volume %s was removed meanwhile", name)
 			}
 		}
@@ -160,13 +160,13 @@ func setSuccessors(tx *tx, successors map[string]*raftpb.CreateVolume) error {
 		if next := successors[name]; next.GetSpec() != nil {
 			v.Successor = &clusterpb.Volume{Spec: next.GetSpec(), Policy: next.GetPolicy()}
 		}
-		putVolume(tx, v)
+		tx.putVolume(v)
 	}
 	return nil
 }
 
 // removeDocuments deletes all documents of a stack. It reports whether there were any.
-func removeDocuments(tx *tx, stackName string) bool {
+func (tx *tx) removeDocuments(stackName string) bool {
 	all := slices.Collect(tx.documents.with(documentByStack, stackName))
 	for _, d := range all {
 		remove(tx, &tx.documents, d)
@@ -177,19 +177,19 @@ func removeDocuments(tx *tx, stackName string) bool {
 // sweepClaim removes a retired volume of a Kubernetes namespace. Unlike a Compose stack's volume, such a volume is
 // removed even if a service still refers to it. The volume is paused until its last task has stopped, so that no new
 // task gets the old data.
-func sweepClaim(tx *tx, name string) error {
-	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
+func (tx *tx) sweepClaim(name string) error {
+	if v, _ := tx.Volume(name); v.GetRemoved() || !tx.isKnown(name) {
 		return nil
 	}
 	// If the volume exists only on nodes, this also creates its record. The record keeps the volume's labels, which
 	// determine its scope.
-	if v, err := editVolume(tx, name); err == nil && volume.Unavailable(v) == "" {
+	if v, err := tx.editVolume(name); err == nil && volume.Unavailable(v) == "" {
 		v.Policy = cmp.Or(v.GetPolicy(), new(clusterpb.VolumePolicy))
 		v.Policy.Availability = volume.Pause
-		putVolume(tx, v)
+		tx.putVolume(v)
 	}
-	if tasks := volumeTasks(&tx.objects)[name]; len(tasks) > 0 {
+	if tasks := tx.volumeTasks()[name]; len(tasks) > 0 {
 		return reject(precondition, "volume %s stays until the tasks of %s have stopped", name, tasks[0].GetServiceName())
 	}
-	return markRemoved(tx, name)
+	return tx.markRemoved(name)
 }

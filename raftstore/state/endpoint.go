@@ -23,10 +23,10 @@ func DeleteEndpoint(nodeID, id string) *raftpb.Change {
 
 // EndpointsIn yields the endpoints of standalone containers in a network, with their nodes.
 func EndpointsIn(s *State, networkID string) iter.Seq2[*clusterpb.Node, *clusterpb.NodeEndpoint] {
-	return endpointsIn(objectsOf(s), networkID)
+	return objectsOf(s).endpointsIn(networkID)
 }
 
-func endpointsIn(o *objects, networkID string) iter.Seq2[*clusterpb.Node, *clusterpb.NodeEndpoint] {
+func (o *objects) endpointsIn(networkID string) iter.Seq2[*clusterpb.Node, *clusterpb.NodeEndpoint] {
 	return func(yield func(*clusterpb.Node, *clusterpb.NodeEndpoint) bool) {
 		for n := range o.nodes.with(nodeByEndpoint, networkID) {
 			for _, e := range n.GetEndpoints() {
@@ -48,7 +48,7 @@ func endpointIndex(n *clusterpb.Node) (keys []string) {
 	return slices.Compact(keys)
 }
 
-func putEndpoint(tx *tx, p *raftpb.PutEndpoint) error {
+func (tx *tx) putEndpoint(p *raftpb.PutEndpoint) error {
 	old, ok := tx.nodes.get(p.GetNodeId())
 	if !ok {
 		return reject(notFound, "node %s is gone", p.GetNodeId())
@@ -77,7 +77,7 @@ func putEndpoint(tx *tx, p *raftpb.PutEndpoint) error {
 	case replaced.GetId() == e.GetId():
 		e.Addresses = replaced.GetAddresses()
 	}
-	own, err := ownAddress(tx, in, nil, e.GetAddresses())
+	own, err := tx.ownAddress(in, nil, e.GetAddresses())
 	if err != nil {
 		return err
 	}
@@ -87,7 +87,7 @@ func putEndpoint(tx *tx, p *raftpb.PutEndpoint) error {
 	return nil
 }
 
-func deleteEndpoint(tx *tx, d *raftpb.DeleteEndpoint) {
+func (tx *tx) deleteEndpoint(d *raftpb.DeleteEndpoint) {
 	old, _ := tx.nodes.get(d.GetNodeId())
 	if i := slices.IndexFunc(old.GetEndpoints(), func(e *clusterpb.NodeEndpoint) bool { return e.GetId() == d.GetId() }); i >= 0 {
 		n := shallow(old)

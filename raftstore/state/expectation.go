@@ -24,7 +24,7 @@ const maxListenDelay = 10 * time.Minute
 
 // setExpectations gives a new task the data with which its node judges its start. The state machine does this, so that
 // it covers the tasks of every controller.
-func setExpectations(tx *tx, t *clusterpb.Task) {
+func (tx *tx) setExpectations(t *clusterpb.Task) {
 	svc, ok := tx.services.get(t.GetServiceId())
 	if !ok || spec.IsJob(svc.GetSpec()) || !feature.UpdateWatch.In(tx.cluster.one()) {
 		return
@@ -34,7 +34,7 @@ func setExpectations(tx *tx, t *clusterpb.Task) {
 	if !listening.IsChecked(svc.GetSpec()) || overridden {
 		return
 	}
-	earlier := precedent(tx, svc, t)
+	earlier := tx.precedent(svc, t)
 	if earlier == nil || !feature.NarrowGuards.In(tx.cluster.one()) {
 		t.ListenedPorts = withNewTargets(listenedPorts(svc, earlier), earlier, t)
 		return
@@ -42,7 +42,7 @@ func setExpectations(tx *tx, t *clusterpb.Task) {
 	// Only a port that all replicas have open is expected. Any other may belong to the leader among them.
 	t.ListenedPorts = provenPorts(svc, earlier, t)
 	delay := listenDelay(earlier)
-	for _, sibling := range servingSiblings(tx, svc) {
+	for _, sibling := range tx.servingSiblings(svc) {
 		t.ListenedPorts = listening.Common(t.GetListenedPorts(), provenPorts(svc, sibling, t))
 		delay = max(delay, listenDelay(sibling))
 	}
@@ -52,7 +52,7 @@ func setExpectations(tx *tx, t *clusterpb.Task) {
 }
 
 // servingSiblings returns some of a service's serving tasks.
-func servingSiblings(tx *tx, svc *clusterpb.Service) (serving []*clusterpb.Task) {
+func (tx *tx) servingSiblings(svc *clusterpb.Service) (serving []*clusterpb.Task) {
 	searched := 0
 	for sibling := range tx.tasks.with(taskByService, svc.GetId()) {
 		if lifecycle.Serving(sibling) {
@@ -87,7 +87,7 @@ func listenDelay(t *clusterpb.Task) time.Duration {
 
 // recordPorts dates the last step of a running task's start: it opens a silent port or its first port for the first time. It
 // also dates the closing of all ports, and their reopening. Other changes are routine for some servers.
-func recordPorts(tx *tx, t, old *clusterpb.Task) {
+func (tx *tx) recordPorts(t, old *clusterpb.Task) {
 	if old.GetRunningAt() == nil || t.GetStatus().GetState() != lifecycle.Running || !feature.NarrowGuards.In(tx.cluster.one()) {
 		return
 	}
@@ -106,7 +106,7 @@ func recordPorts(tx *tx, t, old *clusterpb.Task) {
 // A restart with the same spec has no precedent while no task of the service serves. The members of a clustered
 // application may listen only after they have found each other in DNS, which lists only ready tasks. The members of an
 // ordered service may have different roles, so they are no precedent for each other.
-func precedent(tx *tx, svc *clusterpb.Service, t *clusterpb.Task) *clusterpb.Task {
+func (tx *tx) precedent(svc *clusterpb.Service, t *clusterpb.Task) *clusterpb.Task {
 	before, ok := tx.tasks.get(t.GetPredecessor())
 	if ok && (before.GetSpecVersion() != t.GetSpecVersion() || before.GetRunningAt() == nil || lifecycle.Serving(before)) {
 		return before
@@ -114,7 +114,7 @@ func precedent(tx *tx, svc *clusterpb.Service, t *clusterpb.Task) *clusterpb.Tas
 	if spec.IsOrdered(svc.GetSpec()) {
 		return nil
 	}
-	if serving := servingSiblings(tx, svc); len(serving) > 0 {
+	if serving := tx.servingSiblings(svc); len(serving) > 0 {
 		return serving[0]
 	}
 	return nil

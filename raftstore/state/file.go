@@ -175,23 +175,23 @@ func DeleteFile(id string) *raftpb.Change {
 // one. The exception is a write that has identical content and new labels: it does not touch the services.
 func (tx *tx) putFile(p *raftpb.PutFile) error {
 	old, _ := tx.files.get(p.GetId())
-	f, err := storeFile(tx, p)
+	f, err := tx.storeFile(p)
 	if err != nil {
 		return err
 	}
 	if file.Present(f).GetNumber() == file.Present(old).GetNumber() && !maps.Equal(f.GetSpec().GetLabels(), old.GetSpec().GetLabels()) {
 		return nil
 	}
-	if err := propagateFiles(tx, []*clusterpb.File{f}, p.GetNoRoll()); err != nil {
+	if err := tx.propagateFiles([]*clusterpb.File{f}, p.GetNoRoll()); err != nil {
 		return err
 	}
-	pruneRevisions(tx, f)
+	tx.pruneRevisions(f)
 	return nil
 }
 
 // storeFile writes the secret or config without updating the services that use it. Even identical content creates a new
 // revision if tasks must now interpret the content differently, for example as a template.
-func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
+func (tx *tx) storeFile(p *raftpb.PutFile) (*clusterpb.File, error) {
 	kind, name := p.GetSpec().GetKind(), p.GetSpec().GetName()
 	if p.GetId() == "" || name == "" {
 		return nil, reject(invalid, "a %s needs an id and a name", file.Word(kind))
@@ -222,7 +222,7 @@ func storeFile(tx *tx, p *raftpb.PutFile) (*clusterpb.File, error) {
 // propagateFiles updates services to the current revisions of the changed secrets and configs. Each service gets one
 // rolling update, unless noRoll is set. A job gets the revisions on its next run, because a new password is not a
 // reason to rerun the job.
-func propagateFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
+func (tx *tx) propagateFiles(changed []*clusterpb.File, noRoll bool) error {
 	var users []string
 	for _, f := range changed {
 		for svc := range tx.ServicesWith(f.GetId()) {
@@ -256,14 +256,14 @@ func propagateFiles(tx *tx, changed []*clusterpb.File, noRoll bool) error {
 		}
 	}
 	for _, f := range changed {
-		propagateLiveFile(tx, f)
+		tx.propagateLiveFile(f)
 	}
 	return nil
 }
 
 // pruneRevisions deletes the revisions of a secret or config that are neither in use nor available
 // for a rollback.
-func pruneRevisions(tx *tx, f *clusterpb.File) {
+func (tx *tx) pruneRevisions(f *clusterpb.File) {
 	used := map[uint64]bool{file.Present(f).GetNumber(): true}
 	note := func(list []*clusterpb.ResolvedFile) {
 		for _, r := range list {
@@ -284,16 +284,16 @@ func pruneRevisions(tx *tx, f *clusterpb.File) {
 	kept := shallow(f)
 	kept.Revisions = nil
 	for _, r := range f.GetRevisions() {
-		if used[r.GetNumber()] || isInHistory(tx, f.GetId(), r.GetNumber()) {
+		if used[r.GetNumber()] || tx.isInHistory(f.GetId(), r.GetNumber()) {
 			kept.Revisions = append(kept.Revisions, r)
 		} else {
-			deleteContent(tx, f.GetId(), r.GetNumber())
+			tx.deleteContent(f.GetId(), r.GetNumber())
 		}
 	}
 	set(tx, &tx.files, kept)
 }
 
-func deleteContent(tx *tx, fileID string, revision uint64) {
+func (tx *tx) deleteContent(fileID string, revision uint64) {
 	if c, ok := tx.contents.get(contentID(fileID, revision)); ok {
 		remove(tx, &tx.contents, c)
 	}
@@ -306,17 +306,17 @@ func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	if !ok {
 		return reject(notFound, "file %s is gone", d.GetId())
 	}
-	if err := checkFileUnused(tx, f); err != nil {
+	if err := tx.checkFileUnused(f); err != nil {
 		return err
 	}
 	remove(tx, &tx.files, f)
 	for _, r := range f.GetRevisions() {
-		deleteContent(tx, f.GetId(), r.GetNumber())
+		tx.deleteContent(f.GetId(), r.GetNumber())
 	}
 	return nil
 }
 
-func checkFileUnused(tx *tx, f *clusterpb.File) error {
+func (tx *tx) checkFileUnused(f *clusterpb.File) error {
 	if IsBackupSecret(tx.cluster.one(), f) {
 		return reject(precondition, "%s is in use by the backup schedule", file.Name(f.GetSpec()))
 	}
@@ -328,7 +328,7 @@ func checkFileUnused(tx *tx, f *clusterpb.File) error {
 			return reject(precondition, "%s is in use by volume %s", file.Name(f.GetSpec()), v.GetId())
 		}
 	}
-	if err := checkRouteSecretUnused(tx, f); err != nil {
+	if err := tx.checkRouteSecretUnused(f); err != nil {
 		return err
 	}
 	var users []string

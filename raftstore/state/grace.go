@@ -27,7 +27,7 @@ func acceptsGrace(t *clusterpb.Task, grace *durationpb.Duration) bool {
 }
 
 // removeWithGrace stops the tasks of a removed service. If grace is nil, it leaves that to the replica reconciler.
-func removeWithGrace(tx *tx, serviceID string, grace *durationpb.Duration) {
+func (tx *tx) removeWithGrace(serviceID string, grace *durationpb.Duration) {
 	if grace == nil {
 		return
 	}

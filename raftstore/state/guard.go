@@ -12,7 +12,7 @@ import (
 
 // liftGuards ends the effects of a guard that a new spec has turned off. svc is the service with that spec, and may be
 // modified. Its rollout must be the same as before.
-func liftGuards(tx *tx, old, svc *clusterpb.Service) {
+func (tx *tx) liftGuards(old, svc *clusterpb.Service) {
 	if !feature.NarrowGuards.In(tx.cluster.one()) {
 		return
 	}
@@ -30,12 +30,12 @@ func liftGuards(tx *tx, old, svc *clusterpb.Service) {
 		svc.Update.Version = tx.index
 	}
 	if liftsPorts {
-		releaseStartingTasks(tx, svc)
+		tx.releaseStartingTasks(svc)
 	}
 }
 
 // releaseStartingTasks ends the wait of a service's starting tasks for the ports of their predecessors.
-func releaseStartingTasks(tx *tx, svc *clusterpb.Service) {
+func (tx *tx) releaseStartingTasks(svc *clusterpb.Service) {
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, svc.GetId())) {
 		if lifecycle.Wanted(old) && old.GetRunningAt() == nil && len(old.GetListenedPorts()) > 0 {
 			t := shallowTask(old)

@@ -16,13 +16,13 @@ func HeldSnapshots(s *State) []*clusterpb.HeldSnapshots {
 	all := slices.Clone(s.Secrets().GetHeldSnapshots())
 	for svc := range s.Services() {
 		if len(svc.GetHeldSnapshots()) > 0 {
-			all = append(all, heldBy(objectsOf(s), svc))
+			all = append(all, objectsOf(s).heldBy(svc))
 		}
 	}
 	return all
 }
 
-func heldBy(o *objects, svc *clusterpb.Service) *clusterpb.HeldSnapshots {
+func (o *objects) heldBy(svc *clusterpb.Service) *clusterpb.HeldSnapshots {
 	var volumes []string
 	for t := range spec.NextTasks(svc, o.tasks.with(taskByService, svc.GetId()), o.nodes.all()) {
 		n, _ := o.nodes.get(t.GetNodeId())
@@ -33,10 +33,10 @@ func heldBy(o *objects, svc *clusterpb.Service) *clusterpb.HeldSnapshots {
 }
 
 // removeService removes a service. Its snapshots stay held, because its volumes outlive it.
-func removeService(tx *tx, svc *clusterpb.Service) {
+func (tx *tx) removeService(svc *clusterpb.Service) {
 	if len(svc.GetHeldSnapshots()) > 0 && feature.Releases.In(tx.cluster.one()) {
 		next := shallow(tx.secrets.one())
-		all := append(slices.Clone(next.GetHeldSnapshots()), heldBy(&tx.objects, svc))
+		all := append(slices.Clone(next.GetHeldSnapshots()), tx.heldBy(svc))
 		next.HeldSnapshots = all[max(0, len(all)-maxFormerHolders):]
 		tx.setSecrets(next)
 	}

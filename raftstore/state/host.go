@@ -118,10 +118,10 @@ func Secured(h *clusterpb.Host) *clusterpb.Route {
 // the host itself and of the wildcard that matches the host. If the host is itself a wildcard, the routes of all hosts
 // that the wildcard matches are included. The routes of [spec.AnyHost] are omitted, unless that is the named host.
 func Overlapping(s *State, name string) []*clusterpb.HostRoute {
-	return overlapping(objectsOf(s), name)
+	return objectsOf(s).overlapping(name)
 }
 
-func overlapping(o *objects, name string) []*clusterpb.HostRoute {
+func (o *objects) overlapping(name string) []*clusterpb.HostRoute {
 	own, _ := o.hosts.get(name)
 	wildcard, _ := o.hosts.get(spec.Wildcard(name))
 	routes := slices.Concat(own.GetRoutes(), wildcard.GetRoutes())
@@ -142,7 +142,7 @@ func SetCertificate(h *clusterpb.Host, c *clusterpb.Certificate, order *clusterp
 	}}
 }
 
-func setCertificate(tx *tx, c *raftpb.SetCertificate) {
+func (tx *tx) setCertificate(c *raftpb.SetCertificate) {
 	old, ok := tx.hosts.get(c.GetHost())
 	if !ok || old.GetVersion() != c.GetVersion() {
 		return
@@ -150,12 +150,12 @@ func setCertificate(tx *tx, c *raftpb.SetCertificate) {
 	h := shallow(old)
 	h.Version, h.Certificate, h.Order = tx.index, c.GetCertificate(), c.GetOrder()
 	h.Spares, h.Interim, h.Record = c.GetSpares(), c.GetInterim(), c.GetRecord()
-	storeHost(tx, h)
+	tx.storeHost(h)
 }
 
 // updateInterim sets the interim certificate of h, which is the next version of a host whose routes change. It copies
 // the content of the secret, because the same command may remove the secret.
-func updateInterim(tx *tx, h *clusterpb.Host) {
+func (tx *tx) updateInterim(h *clusterpb.Host) {
 	old, _ := tx.hosts.get(h.GetId())
 	switch source, name := Secured(h), Secured(old).GetSecret(); {
 	case !feature.CertificateRenewal.In(tx.cluster.one()):
@@ -177,7 +177,7 @@ func IsACMESecret(c *clusterpb.Cluster, f *clusterpb.File) bool {
 }
 
 // storeHost writes a host, or deletes it if it has no route, certificate or DNS record.
-func storeHost(tx *tx, h *clusterpb.Host) {
+func (tx *tx) storeHost(h *clusterpb.Host) {
 	if len(h.GetRoutes()) == 0 && h.GetCertificate() == nil && len(h.GetSpares()) == 0 && h.GetRecord() == nil {
 		remove(tx, &tx.hosts, h)
 		return
@@ -190,7 +190,7 @@ func CreateRouteKeys(keys *clusterpb.RouteKeys) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_CreateRouteKeys{CreateRouteKeys: &raftpb.CreateRouteKeys{Keys: keys}}}
 }
 
-func createRouteKeys(tx *tx, keys *clusterpb.RouteKeys) {
+func (tx *tx) createRouteKeys(keys *clusterpb.RouteKeys) {
 	if old := tx.secrets.one(); old != nil && old.GetRouteKeys() == nil {
 		next := shallow(old)
 		next.RouteKeys = keys

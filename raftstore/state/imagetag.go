@@ -42,53 +42,53 @@ func ImageTags(s *State) iter.Seq[*clusterpb.ImageTag] {
 	}
 }
 
-func setsImageTags(tx *tx, n *clusterpb.Node) bool {
+func (tx *tx) setsImageTags(n *clusterpb.Node) bool {
 	return n.GetRole() == clusterpb.NodeRole_NODE_ROLE_MANAGER && feature.ImageTags.In(tx.cluster.one())
 }
 
 // recordImageTags applies the differences between two image reports of a node. old may be nil.
-func recordImageTags(tx *tx, old, n *clusterpb.Node) {
+func (tx *tx) recordImageTags(old, n *clusterpb.Node) {
 	removed := imagesOnlyIn(old, n)
 	for _, i := range removed {
 		if t, ok := tx.imageTags.get(image.TagOf(i)); ok && t.GetNodeId() == n.GetId() {
-			setWithdrawn(tx, t, true)
+			tx.setWithdrawn(t, true)
 		}
 	}
 	for _, i := range imagesOnlyIn(n, old) {
 		switch t, recorded := tx.imageTags.get(image.TagOf(i)); {
 		case t.GetNodeId() == n.GetId() && proto.Equal(t.GetImage(), i): // the previous report was incomplete
-			setWithdrawn(tx, t, false)
-		case !setsImageTags(tx, n) || image.Newer(t.GetImage(), i):
+			tx.setWithdrawn(t, false)
+		case !tx.setsImageTags(n) || image.Newer(t.GetImage(), i):
 		case image.Given(i):
-			putImageTag(tx, n, i)
+			tx.putImageTag(n, i)
 		case recorded: // pushed or pulled
-			setWithdrawn(tx, t, true)
+			tx.setWithdrawn(t, true)
 		}
 	}
 	if slices.ContainsFunc(removed, (*clusterpb.NodeImage).GetLoaded) {
-		pruneImageTags(tx, n)
+		tx.pruneImageTags(n)
 	}
 }
 
 // adoptImageTags records the tags of a promoted node, except for names that already resolve to another node's image.
-func adoptImageTags(tx *tx, n *clusterpb.Node) {
-	if !setsImageTags(tx, n) {
+func (tx *tx) adoptImageTags(n *clusterpb.Node) {
+	if !tx.setsImageTags(n) {
 		return
 	}
 	for _, i := range n.GetImages() {
 		if t, recorded := tx.imageTags.get(image.TagOf(i)); image.Given(i) && (!recorded || t.GetWithdrawn() && image.Newer(i, t.GetImage())) {
-			putImageTag(tx, n, i)
+			tx.putImageTag(n, i)
 		}
 	}
 }
 
-func putImageTag(tx *tx, n *clusterpb.Node, i *clusterpb.NodeImage) {
+func (tx *tx) putImageTag(n *clusterpb.Node, i *clusterpb.NodeImage) {
 	if name := image.TagOf(i); name != "" && !strings.ContainsRune(name, 0) {
 		tx.imageTags.put(&clusterpb.ImageTag{Name: name, Image: i, NodeId: n.GetId()})
 	}
 }
 
-func setWithdrawn(tx *tx, t *clusterpb.ImageTag, withdrawn bool) {
+func (tx *tx) setWithdrawn(t *clusterpb.ImageTag, withdrawn bool) {
 	t = shallow(t)
 	t.Withdrawn = withdrawn
 	tx.imageTags.put(t)
@@ -105,7 +105,7 @@ func imagesOnlyIn(a, b *clusterpb.Node) []*clusterpb.NodeImage {
 
 // pruneImageTags deletes the records that have no effect: they neither name an image that is stored or in use, nor
 // supersede a node's tag. reporting, if not nil, is the next version of a node.
-func pruneImageTags(tx *tx, reporting *clusterpb.Node) {
+func (tx *tx) pruneImageTags(reporting *clusterpb.Node) {
 	if tx.imageTags.len() == 0 {
 		return
 	}

@@ -22,7 +22,7 @@ func SetImageChecks(svc *clusterpb.Service, checks []*clusterpb.ImageCheck) *raf
 	}}
 }
 
-func setImageChecks(tx *tx, c *raftpb.SetImageChecks) error {
+func (tx *tx) setImageChecks(c *raftpb.SetImageChecks) error {
 	old, ok := tx.services.get(c.GetServiceId())
 	if !ok {
 		return nil
@@ -53,7 +53,7 @@ func revertedRecords(old *clusterpb.Service, next *raftpb.PutService) []*cluster
 }
 
 // recordVerdict sets the rejected digests and the held snapshots of svc, which replaces old.
-func recordVerdict(tx *tx, old, svc *clusterpb.Service, next *raftpb.PutService) {
+func (tx *tx) recordVerdict(old, svc *clusterpb.Service, next *raftpb.PutService) {
 	isFollowed := old.GetSpec().GetImageUpdates() != nil || len(old.GetRejectedDigests()) > 0 || old.GetImageUpdateVersion() != 0
 	if !isFollowed && !hasSnapshots(old) {
 		return

@@ -25,7 +25,7 @@ func ExpireJob(svc *clusterpb.Service) *raftpb.Change {
 	return c
 }
 
-func setJobStatus(tx *tx, c *raftpb.SetJobStatus) error {
+func (tx *tx) setJobStatus(c *raftpb.SetJobStatus) error {
 	old, ok := tx.services.get(c.GetServiceId())
 	if !ok || old.GetJob().GetVersion() != c.GetStatus().GetVersion() {
 		return nil
@@ -40,7 +40,7 @@ func setJobStatus(tx *tx, c *raftpb.SetJobStatus) error {
 // jobAfterPut returns the status of a job that is updated from old to svc. A scheduled job waits
 // for its next run time, unless it is restarted. A job without a schedule runs whenever its task
 // spec changes, except in a rollback.
-func jobAfterPut(tx *tx, old, svc *clusterpb.Service, rollback bool) *clusterpb.JobStatus {
+func (tx *tx) jobAfterPut(old, svc *clusterpb.Service, rollback bool) *clusterpb.JobStatus {
 	status := job.Clone(old.GetJob())
 	status.Version = tx.index
 	if was, is := old.GetSpec().GetJob(), svc.GetSpec().GetJob(); was.GetSchedule() != is.GetSchedule() || was.GetTimeZone() != is.GetTimeZone() {

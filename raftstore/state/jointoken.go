@@ -46,18 +46,18 @@ func DeleteJoinToken(id string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteJoinToken{DeleteJoinToken: &raftpb.DeleteJoinToken{Id: id}}}
 }
 
-func createJoinToken(tx *tx, t *clusterpb.JoinToken) error {
+func (tx *tx) createJoinToken(t *clusterpb.JoinToken) error {
 	if tx.secrets.one() == nil {
 		return noCluster()
 	}
 	if joinTokenByID(tx.secrets.one(), t.GetId()) != nil {
 		return reject(alreadyExists, "the join token already exists")
 	}
-	setJoinTokens(tx, append(slices.Clip(tx.secrets.one().GetJoinTokens()), t))
+	tx.setJoinTokens(append(slices.Clip(tx.secrets.one().GetJoinTokens()), t))
 	return nil
 }
 
-func useJoinToken(tx *tx, u *raftpb.UseJoinToken) error {
+func (tx *tx) useJoinToken(u *raftpb.UseJoinToken) error {
 	old := joinTokenByID(tx.secrets.one(), u.GetId())
 	switch {
 	case old == nil:
@@ -72,24 +72,24 @@ func useJoinToken(tx *tx, u *raftpb.UseJoinToken) error {
 	t.NodeId = u.GetNodeId()
 	t.UsedAt = timestamppb.New(tx.now)
 	t.Joining = !isMember
-	replaceJoinToken(tx, old, t)
+	tx.replaceJoinToken(old, t)
 	return nil
 }
 
 // completeJoin makes the use of a token final at the first write to a node that has connected. That write sets the
 // node's availability.
-func completeJoin(tx *tx, n *clusterpb.Node) {
+func (tx *tx) completeJoin(n *clusterpb.Node) {
 	old := pendingJoinToken(tx.secrets.one(), n.GetId())
 	if old == nil || n.GetStatus() == nil {
 		return
 	}
 	t := shallow(old)
 	t.Joining = false
-	replaceJoinToken(tx, old, t)
+	tx.replaceJoinToken(old, t)
 }
 
 // releaseJoinToken makes a token unused again if its node is removed before it could get a task.
-func releaseJoinToken(tx *tx, n *clusterpb.Node) {
+func (tx *tx) releaseJoinToken(n *clusterpb.Node) {
 	old := pendingJoinToken(tx.secrets.one(), n.GetId())
 	if old == nil {
 		return
@@ -99,12 +99,12 @@ func releaseJoinToken(tx *tx, n *clusterpb.Node) {
 	if n.GetStatus() == nil || n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN {
 		t.NodeId, t.UsedAt = "", nil
 	}
-	replaceJoinToken(tx, old, t)
+	tx.replaceJoinToken(old, t)
 }
 
-func deleteJoinToken(tx *tx, id string) {
+func (tx *tx) deleteJoinToken(id string) {
 	if joinTokenByID(tx.secrets.one(), id) != nil {
-		setJoinTokens(tx, joinTokensExcept(tx.secrets.one(), func(t *clusterpb.JoinToken) bool { return t.GetId() == id }))
+		tx.setJoinTokens(joinTokensExcept(tx.secrets.one(), func(t *clusterpb.JoinToken) bool { return t.GetId() == id }))
 	}
 }
 
@@ -112,13 +112,13 @@ func joinTokensExcept(s *clusterpb.ClusterSecrets, match func(*clusterpb.JoinTok
 	return slices.DeleteFunc(slices.Clone(s.GetJoinTokens()), match)
 }
 
-func replaceJoinToken(tx *tx, old, next *clusterpb.JoinToken) {
+func (tx *tx) replaceJoinToken(old, next *clusterpb.JoinToken) {
 	tokens := slices.Clone(tx.secrets.one().GetJoinTokens())
 	tokens[slices.Index(tokens, old)] = next
-	setJoinTokens(tx, tokens)
+	tx.setJoinTokens(tokens)
 }
 
-func setJoinTokens(tx *tx, tokens []*clusterpb.JoinToken) {
+func (tx *tx) setJoinTokens(tokens []*clusterpb.JoinToken) {
 	next := shallow(tx.secrets.one())
 	next.JoinTokens = tokens
 	tx.setSecrets(next)

@@ -9,12 +9,12 @@ import (
 )
 
 // propagateLiveFile gives the current revision of a live secret or config to the unfinished tasks that follow it.
-func propagateLiveFile(tx *tx, f *clusterpb.File) {
+func (tx *tx) propagateLiveFile(f *clusterpb.File) {
 	if f.GetSpec().GetLive() == nil {
 		return
 	}
 	for _, old := range slices.Collect(tx.TasksWith(f.GetId())) {
-		if files := followedFiles(tx, old); !file.Same(files, old.GetFiles()) {
+		if files := tx.followedFiles(old); !file.Same(files, old.GetFiles()) {
 			svc, _ := tx.services.get(old.GetServiceId())
 			t := shallowTask(old)
 			t.Files = share(files, svc.GetFiles())
@@ -24,11 +24,11 @@ func propagateLiveFile(tx *tx, f *clusterpb.File) {
 }
 
 // followedFiles returns a task's secrets and configs, with the current revision of each live file that it follows.
-func followedFiles(tx *tx, t *clusterpb.Task) []*clusterpb.ResolvedFile {
+func (tx *tx) followedFiles(t *clusterpb.Task) []*clusterpb.ResolvedFile {
 	files := slices.Clone(t.GetFiles())
 	for i, have := range files {
 		f, _ := tx.files.get(have.GetFileId())
-		if live := f.GetSpec().GetLive(); live != nil && follows(tx, t, have.GetLive(), live) {
+		if live := f.GetSpec().GetLive(); live != nil && tx.follows(t, have.GetLive(), live) {
 			files[i] = ResolveFile(f)
 		}
 	}
@@ -36,7 +36,7 @@ func followedFiles(tx *tx, t *clusterpb.Task) []*clusterpb.ResolvedFile {
 }
 
 // follows reports whether a task's revision has the same source as the next one.
-func follows(tx *tx, t *clusterpb.Task, have, next *clusterpb.LiveFile) bool {
+func (tx *tx) follows(t *clusterpb.Task, have, next *clusterpb.LiveFile) bool {
 	if have != nil {
 		return have.GetSource() == next.GetSource()
 	}

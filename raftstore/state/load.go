@@ -62,7 +62,7 @@ func loadOf(t *clusterpb.Task) Load {
 }
 
 // updateLoad accounts for a change of a task. Either version may be nil. A task never moves to another node.
-func updateLoad(tx *tx, old, now *clusterpb.Task) {
+func (tx *tx) updateLoad(old, now *clusterpb.Task) {
 	before, after := loadOf(old), loadOf(now)
 	if before == after {
 		return

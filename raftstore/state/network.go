@@ -67,7 +67,7 @@ func (o *objects) ServicesIn(networkName string) iter.Seq[*clusterpb.Service] {
 func (o *objects) TasksIn(networkID string) iter.Seq[*clusterpb.Task] {
 	switch {
 	case network.IsPredefined(networkID):
-		return tasksWith(o, networkID)
+		return o.tasksWith(networkID)
 	case networkID != network.Ingress:
 		return o.tasks.with(taskByNetwork, networkID)
 	}
@@ -81,7 +81,7 @@ func (o *objects) TasksIn(networkID string) iter.Seq[*clusterpb.Task] {
 }
 
 // tasksWith yields the unfinished tasks in a predefined network, ordered by service ID.
-func tasksWith(o *objects, predefined string) iter.Seq[*clusterpb.Task] {
+func (o *objects) tasksWith(predefined string) iter.Seq[*clusterpb.Task] {
 	return func(yield func(*clusterpb.Task) bool) {
 		for svc := range o.ServicesIn(predefined) {
 			for t := range o.tasks.with(taskByService, svc.GetId()) {
@@ -138,7 +138,7 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	if tx.networks.has(networkByName, name) {
 		return rejectName("network", name, "")
 	}
-	if err := checkSubnets(name, c.GetSubnets(), otherNetworks(&tx.objects, c.GetId())); err != nil {
+	if err := checkSubnets(name, c.GetSubnets(), tx.otherNetworks(c.GetId())); err != nil {
 		return err
 	}
 	now := timestamppb.New(tx.now)
@@ -149,18 +149,18 @@ func (tx *tx) createNetwork(c *raftpb.CreateNetwork) error {
 	}
 	if exists {
 		n.Encrypted = network.IsEncrypted(c.GetSpec())
-		n.Former = subnetsInUse(tx, network.Subnets(old), n.GetSubnets())
+		n.Former = tx.subnetsInUse(network.Subnets(old), n.GetSubnets())
 	}
 	set(tx, &tx.networks, n)
 	if exists && n.GetEncrypted() {
-		encryptAll(tx)
+		tx.encryptAll()
 	}
 	return nil
 }
 
 // encryptAll enables encryption on every network, once the ingress network is encrypted. Encryption is never disabled
 // again, so that encrypted traffic never unexpectedly reverts to plain text.
-func encryptAll(tx *tx) {
+func (tx *tx) encryptAll() {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.networks.all()) {
 		if !old.GetEncrypted() {
@@ -172,7 +172,7 @@ func encryptAll(tx *tx) {
 }
 
 // otherNetworks yields all networks except the one with the given ID.
-func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
+func (o *objects) otherNetworks(id string) iter.Seq[*clusterpb.Network] {
 	return func(yield func(*clusterpb.Network) bool) {
 		for n := range o.networks.all() {
 			if n.GetId() != id && !yield(n) {
@@ -184,7 +184,7 @@ func otherNetworks(o *objects, id string) iter.Seq[*clusterpb.Network] {
 
 // subnetsInUse returns the ingress network's former subnets that are still in use. A former subnet is in use if it
 // contains an unfinished task's ingress address, and no current subnet contains that address.
-func subnetsInUse(tx *tx, former, present []string) (list []string) {
+func (tx *tx) subnetsInUse(former, present []string) (list []string) {
 	for _, subnet := range former {
 		for t := range tx.TasksIn(network.Ingress) {
 			if hasAddressIn(t, subnet, present) {
@@ -209,12 +209,12 @@ func hasAddressIn(t *clusterpb.Task, subnet string, but []string) bool {
 
 // releaseSubnets releases a former subnet of a recreated ingress network when the last task in that
 // subnet has ended.
-func releaseSubnets(tx *tx, ended *clusterpb.Task) {
+func (tx *tx) releaseSubnets(ended *clusterpb.Task) {
 	old, _ := tx.networks.get(network.Ingress)
 	if !slices.ContainsFunc(old.GetFormer(), func(subnet string) bool { return hasAddressIn(ended, subnet, old.GetSubnets()) }) {
 		return
 	}
-	if left := subnetsInUse(tx, old.GetFormer(), old.GetSubnets()); len(left) < len(old.GetFormer()) {
+	if left := tx.subnetsInUse(old.GetFormer(), old.GetSubnets()); len(left) < len(old.GetFormer()) {
 		n := shallow(old)
 		n.Former = left
 		set(tx, &tx.networks, n)
@@ -266,7 +266,7 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if !ok || n.GetRemoved() {
 		return reject(notFound, "network %s is gone", d.GetId())
 	}
-	if err := checkBalancersIn(&tx.objects, n); err != nil {
+	if err := tx.checkBalancersIn(n); err != nil {
 		return err
 	}
 	name := n.GetSpec().GetName()
@@ -297,7 +297,7 @@ func (tx *tx) deleteNetwork(d *raftpb.DeleteNetwork) error {
 	if len(users) > 0 {
 		return reject(precondition, "network %s is in use until the tasks of %s have stopped", name, formatServiceNames(users))
 	}
-	for node, e := range endpointsIn(&tx.objects, n.GetId()) {
+	for node, e := range tx.endpointsIn(n.GetId()) {
 		return reject(precondition, "network %s has active endpoints: stop or disconnect container %s on node %s first",
 			name, e.GetNames()[0], lifecycle.NodeName(node))
 	}
@@ -329,8 +329,8 @@ func DisconnectTask(id, networkID string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DisconnectTask{DisconnectTask: &raftpb.DisconnectTask{Id: id, NetworkId: networkID}}}
 }
 
-func connectTask(tx *tx, c *raftpb.ConnectTask) error {
-	old, n, err := connectionTarget(tx, c.GetId(), c.GetNetworkId())
+func (tx *tx) connectTask(c *raftpb.ConnectTask) error {
+	old, n, err := tx.connectionTarget(c.GetId(), c.GetNetworkId())
 	if err != nil {
 		return err
 	}
@@ -342,7 +342,7 @@ func connectTask(tx *tx, c *raftpb.ConnectTask) error {
 		return err
 	}
 	// Allocate the address like a VIP: from the top of the subnet, where addresses have been unused for a long time.
-	own, err := ownAddress(tx, n, nil, c.GetAddresses())
+	own, err := tx.ownAddress(n, nil, c.GetAddresses())
 	if err != nil {
 		return err
 	}
@@ -353,8 +353,8 @@ func connectTask(tx *tx, c *raftpb.ConnectTask) error {
 	return nil
 }
 
-func disconnectTask(tx *tx, d *raftpb.DisconnectTask) error {
-	old, n, err := connectionTarget(tx, d.GetId(), d.GetNetworkId())
+func (tx *tx) disconnectTask(d *raftpb.DisconnectTask) error {
+	old, n, err := tx.connectionTarget(d.GetId(), d.GetNetworkId())
 	if err != nil {
 		return err
 	}
@@ -371,7 +371,7 @@ func disconnectTask(tx *tx, d *raftpb.DisconnectTask) error {
 
 // connectionTarget looks up the task and the network of a connect or disconnect. The task must have
 // addresses, and the network must allow the operation.
-func connectionTarget(tx *tx, taskID, networkID string) (*clusterpb.Task, *clusterpb.Network, error) {
+func (tx *tx) connectionTarget(taskID, networkID string) (*clusterpb.Task, *clusterpb.Network, error) {
 	t, ok := tx.tasks.get(taskID)
 	switch {
 	case !ok:

@@ -131,9 +131,9 @@ func (tx *tx) putNode(p *raftpb.PutNode) error {
 	n.Version = tx.index
 	n.UpdatedAt = timestamppb.New(tx.now)
 	set(tx, &tx.nodes, n)
-	completeJoin(tx, n)
+	tx.completeJoin(n)
 	if old.GetRole() != n.GetRole() {
-		adoptImageTags(tx, n)
+		tx.adoptImageTags(n)
 	}
 	return nil
 }
@@ -220,19 +220,19 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 	}
 	n.UpdatedAt = timestamppb.New(tx.now)
 	if o.GetImages() != nil {
-		recordImageTags(tx, old, n)
+		tx.recordImageTags(old, n)
 	}
 	if o.GetVolumes() == nil {
 		set(tx, &tx.nodes, n)
 		return nil
 	}
-	recordLostCopies(tx, old, n)
+	tx.recordLostCopies(old, n)
 	set(tx, &tx.nodes, n)
-	recordFoundCopies(tx, old, n)
-	recoverChoices(tx, old, n)
-	completeEmptyChoices(tx, n)
-	followStandaloneCopies(tx, old, n)
-	pruneVolumeRecords(tx)
+	tx.recordFoundCopies(old, n)
+	tx.recoverChoices(old, n)
+	tx.completeEmptyChoices(n)
+	tx.followStandaloneCopies(old, n)
+	tx.pruneVolumeRecords()
 	return nil
 }
 
@@ -262,13 +262,13 @@ func (tx *tx) deleteNode(d *raftpb.DeleteNode) error {
 	if !ok {
 		return reject(notFound, "node %s is gone", d.GetId())
 	}
-	recordLostCopies(tx, n, nil)
+	tx.recordLostCopies(n, nil)
 	remove(tx, &tx.nodes, n)
 	tx.revoke(n.GetId(), d.GetExpiresAt())
-	outdateGossipKeys(tx)
-	releaseJoinToken(tx, n)
+	tx.outdateGossipKeys()
+	tx.releaseJoinToken(n)
 	tx.orphanTasks(n)
-	pruneImageTags(tx, nil)
-	pruneVolumeRecords(tx)
+	tx.pruneImageTags(nil)
+	tx.pruneVolumeRecords()
 	return nil
 }

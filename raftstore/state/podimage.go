@@ -15,7 +15,7 @@ import (
 
 // propagateImages gives a bare Pod's new images to its task, whose node then restarts the changed containers. Before
 // format 4 a node cannot do that, so the task becomes out of date instead.
-func propagateImages(tx *tx, svc *clusterpb.Service) {
+func (tx *tx) propagateImages(svc *clusterpb.Service) {
 	if !kubepod.IsBare(svc) || !feature.KubernetesWrites.In(tx.cluster.one()) {
 		return
 	}

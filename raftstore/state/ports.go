@@ -115,7 +115,7 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 		if owner := own[key]; owner != "" {
 			return reject(invalid, "port %s cannot be published: %s", key, owner)
 		}
-		if err := checkNodePort(o, key, nil); err != nil {
+		if err := o.checkNodePort(key, nil); err != nil {
 			return err
 		}
 		for other := range o.services.with(serviceByPort, key.String()) {
@@ -131,7 +131,7 @@ func (o *objects) checkPorts(serviceID string, ports []*clusterpb.Port, own map[
 // otherwise keep their old values, because changing these settings does not replace tasks. The tasks' values matter
 // after the service drops a port, because the tasks keep serving the port for a while. If the tasks had outdated
 // restrictions, the port could be open to all clients again.
-func copyPortRestrictions(tx *tx, serviceID string, ports []*clusterpb.Port) {
+func (tx *tx) copyPortRestrictions(serviceID string, ports []*clusterpb.Port) {
 	// Collect first, because the table must not be written during iteration.
 	for _, old := range slices.Collect(tx.tasks.with(taskByService, serviceID)) {
 		limited := slices.Clone(old.GetPorts())

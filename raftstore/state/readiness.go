@@ -9,7 +9,7 @@ import (
 
 // recordReadiness dates a change of a Kubernetes pod's readiness. Reports are coalesced, so a pod that is ready before
 // and after a restart was unready in between.
-func recordReadiness(tx *tx, t, old *clusterpb.Task) {
+func (tx *tx) recordReadiness(t, old *clusterpb.Task) {
 	if !pod.IsKubernetes(t.GetSpec()) || !feature.ReadinessTimes.In(tx.cluster.one()) {
 		return
 	}

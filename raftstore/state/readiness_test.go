@@ -33,7 +33,7 @@ func TestChangesOfReadinessAreDated(t *testing.T) {
 		if err := tx.restore(&raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Cluster{Cluster: &clusterpb.Cluster{Id: "c", Format: tt.format}}}); err != nil {
 			t.Fatal(err)
 		}
-		recordReadiness(tx, tt.next, tt.old)
+		tx.recordReadiness(tt.next, tt.old)
 		if at := tt.next.GetReadyChangedAt(); (at != nil) != tt.dated {
 			t.Errorf("%s: the change is dated %v", name, at)
 		}

@@ -65,7 +65,7 @@ func RecordDelivery(d *raftpb.RecordDelivery) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RecordDelivery{RecordDelivery: d}}
 }
 
-func createReceiver(tx *tx, c *raftpb.CreateReceiver) error {
+func (tx *tx) createReceiver(c *raftpb.CreateReceiver) error {
 	name := c.GetSpec().GetName()
 	switch _, exists := tx.receivers.get(name); {
 	case name == "":
@@ -79,7 +79,7 @@ func createReceiver(tx *tx, c *raftpb.CreateReceiver) error {
 	return nil
 }
 
-func deleteReceiver(tx *tx, name string) error {
+func (tx *tx) deleteReceiver(name string) error {
 	r, ok := tx.receivers.get(name)
 	if !ok {
 		return reject(notFound, "no receiver %q", name)
@@ -88,7 +88,7 @@ func deleteReceiver(tx *tx, name string) error {
 	return nil
 }
 
-func queueNotifications(tx *tx, c *raftpb.QueueNotifications) {
+func (tx *tx) queueNotifications(c *raftpb.QueueNotifications) {
 	old, ok := tx.receivers.get(c.GetReceiver())
 	if !ok {
 		return
@@ -119,7 +119,7 @@ func queueNotifications(tx *tx, c *raftpb.QueueNotifications) {
 	set(tx, &tx.receivers, r)
 }
 
-func recordDelivery(tx *tx, d *raftpb.RecordDelivery) {
+func (tx *tx) recordDelivery(d *raftpb.RecordDelivery) {
 	r, ok := tx.receivers.get(d.GetReceiver())
 	if !ok || r.GetVersion() != d.GetVersion() {
 		return

@@ -8,7 +8,7 @@ import (
 // checkRehearsal rejects the settings with which a rehearsal would act on behalf of the original cluster. Every writer of
 // backups takes its destination from the schedule, so a cluster without a schedule can write to none. Any destination is
 // rejected, because two URLs or paths can refer to the same files.
-func checkRehearsal(tx *tx, c *raftpb.Change) error {
+func (tx *tx) checkRehearsal(c *raftpb.Change) error {
 	const prefix = "this cluster is a rehearsal, which "
 	switch {
 	case tx.cluster.one().GetRecovery().GetRehearsal() == nil:

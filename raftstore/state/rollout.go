@@ -69,7 +69,7 @@ func (tx *tx) setUpdateStatus(u *raftpb.SetUpdateStatus) error {
 		tx.promoteCanaries(old)
 	}
 	if status.GetIgnoreGuards() && !old.GetUpdate().GetIgnoreGuards() {
-		releaseStartingTasks(tx, old)
+		tx.releaseStartingTasks(old)
 	}
 	svc := shallow(old)
 	svc.Update = status
@@ -98,7 +98,7 @@ func (tx *tx) promoteCanaries(svc *clusterpb.Service) {
 // example because a required port has been taken, the rollout stops and records the error. Retrying
 // would not help.
 func (tx *tx) rollBack(svc *clusterpb.Service, u *raftpb.SetUpdateStatus) *clusterpb.Service {
-	if err := checkRestoredRoutes(tx, svc, u.GetSpec()); err != nil {
+	if err := tx.checkRestoredRoutes(svc, u.GetSpec()); err != nil {
 		svc.Update = rollout.Strand(svc.GetUpdate(), err)
 		return svc
 	}
@@ -106,7 +106,7 @@ func (tx *tx) rollBack(svc *clusterpb.Service, u *raftpb.SetUpdateStatus) *clust
 		Spec: u.GetSpec(), Images: u.GetImages(), Restarts: u.GetRestarts(), Files: u.GetFiles(), Rollback: true,
 	})
 	if err == nil {
-		recordFallback(tx, svc, back)
+		tx.recordFallback(svc, back)
 		return back
 	}
 	svc.Update = rollout.Strand(svc.GetUpdate(), err)

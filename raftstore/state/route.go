@@ -20,7 +20,7 @@ import (
 // updateHosts updates the host objects after the command has written services or balancers. It copies their routes to
 // the hosts, and checks the result. It runs after all writes of a change, so that services and balancers may swap
 // routes, or swap a port for a route.
-func updateHosts(tx *tx) error {
+func (tx *tx) updateHosts() error {
 	declared := make(map[string][]*clusterpb.HostRoute)
 	for _, ref := range tx.touched[tx.routed:] {
 		switch ref.Kind {
@@ -42,12 +42,12 @@ func updateHosts(tx *tx) error {
 		return nil
 	}
 	hadRoutes := tx.hosts.has(hostRouted, "")
-	for _, h := range changedHosts(tx, declared) {
-		if err := checkHost(tx, h); err != nil {
+	for _, h := range tx.changedHosts(declared) {
+		if err := tx.checkHost(h); err != nil {
 			return err
 		}
-		updateInterim(tx, h)
-		storeHost(tx, h)
+		tx.updateInterim(h)
+		tx.storeHost(h)
 	}
 	if tx.hosts.len() > spec.MaxHosts {
 		return reject(exhausted, "the cluster would have %d hosts with a route or a certificate: at most %d", tx.hosts.len(), spec.MaxHosts)
@@ -55,7 +55,7 @@ func updateHosts(tx *tx) error {
 	if !tx.hosts.has(hostRouted, "") {
 		return nil
 	}
-	return checkProxyPorts(tx, hadRoutes, "")
+	return tx.checkProxyPorts(hadRoutes, "")
 }
 
 func serviceRoutes(serviceID string, s *clusterpb.ServiceSpec) (routes []*clusterpb.HostRoute) {
@@ -74,7 +74,7 @@ func balancerRoutes(b *clusterpb.Balancer) (routes []*clusterpb.HostRoute) {
 
 // changedHosts returns the new versions of the hosts that are affected by the declared routes, ordered by name. The
 // "declared" argument maps the ID of each service or balancer to its new routes.
-func changedHosts(tx *tx, declared map[string][]*clusterpb.HostRoute) (changed []*clusterpb.Host) {
+func (tx *tx) changedHosts(declared map[string][]*clusterpb.HostRoute) (changed []*clusterpb.Host) {
 	byHost := make(map[string][]*clusterpb.HostRoute)
 	for _, owner := range slices.Sorted(maps.Keys(declared)) {
 		for h := range tx.hosts.with(hostByOwner, owner) {
@@ -121,7 +121,7 @@ func byPrecedence(a, b *clusterpb.HostRoute) int {
 }
 
 // checkHost rejects a host whose routes conflict or name a secret that does not exist.
-func checkHost(tx *tx, h *clusterpb.Host) error {
+func (tx *tx) checkHost(h *clusterpb.Host) error {
 	routes := h.GetRoutes()
 	if h.GetId() == "" {
 		return reject(invalid, "a route needs a host")
@@ -173,7 +173,7 @@ func proxyPorts() []port.Key { return []port.Key{port.TCP(80), port.TCP(443)} }
 // checkProxyPorts fails if a port of the proxy is published in any mode, except by the service with the given ID.
 // hadRoutes selects the error text. If hadRoutes is true, the error blames the newly published port. Otherwise the
 // error blames the cluster's first route, which the change is adding.
-func checkProxyPorts(tx *tx, hadRoutes bool, except string) error {
+func (tx *tx) checkProxyPorts(hadRoutes bool, except string) error {
 	for _, key := range proxyPorts() {
 		publisher := ""
 		for svc := range tx.services.with(serviceByPort, key.String()) {
@@ -204,7 +204,7 @@ func rejectProxyPort(key port.Key) error {
 //
 // An automatic rollback has no user whose permissions could be checked. The rollback therefore does not restore a route
 // on a host that another stack has started to use. Nor does it remove the authentication of a route.
-func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.ServiceSpec) error {
+func (tx *tx) checkRestoredRoutes(svc *clusterpb.Service, back *clusterpb.ServiceSpec) error {
 	if r := routeopt.LostLogin(svc.GetSpec().GetRoutes(), back.GetRoutes()); r != nil {
 		return reject(precondition, "route %s would lose its authentication", spec.RouteName(r))
 	}
@@ -220,8 +220,8 @@ func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.Service
 		}
 	}
 	added := 0
-	for _, h := range changedHosts(tx, map[string][]*clusterpb.HostRoute{svc.GetId(): serviceRoutes(svc.GetId(), back)}) {
-		if err := cmp.Or(checkHost(tx, h), checkReturn(tx, svc, h)); err != nil {
+	for _, h := range tx.changedHosts(map[string][]*clusterpb.HostRoute{svc.GetId(): serviceRoutes(svc.GetId(), back)}) {
+		if err := cmp.Or(tx.checkHost(h), tx.checkReturn(svc, h)); err != nil {
 			return err
 		}
 		if _, exists := tx.hosts.get(h.GetId()); !exists {
@@ -232,19 +232,19 @@ func checkRestoredRoutes(tx *tx, svc *clusterpb.Service, back *clusterpb.Service
 	case tx.hosts.len()+added > spec.MaxHosts:
 		return reject(exhausted, "the cluster would have more than %d hosts with a route or a certificate", spec.MaxHosts)
 	case len(back.GetRoutes()) > 0:
-		return checkProxyPorts(tx, false, svc.GetId())
+		return tx.checkProxyPorts(false, svc.GetId())
 	}
 	return nil
 }
 
 // checkReturn checks a rollback that would give svc a route on a host where svc currently has no route. It fails if
 // that host overlaps with a route outside the service's stack. The "next" argument is the new version of the host.
-func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
+func (tx *tx) checkReturn(svc *clusterpb.Service, next *clusterpb.Host) error {
 	isOwn := func(r *clusterpb.HostRoute) bool { return r.GetOwnerId() == svc.GetId() }
 	if old, _ := tx.hosts.get(next.GetId()); slices.ContainsFunc(old.GetRoutes(), isOwn) {
 		return nil
 	}
-	for _, r := range overlapping(&tx.objects, next.GetId()) {
+	for _, r := range tx.overlapping(next.GetId()) {
 		if !isOwn(r) && (r.GetStack() == "" || r.GetStack() != stack.Of(svc.GetSpec())) {
 			return reject(alreadyExists, "host %s is in use by another service", next.GetId())
 		}
@@ -254,10 +254,10 @@ func checkReturn(tx *tx, svc *clusterpb.Service, next *clusterpb.Host) error {
 
 // RoutesWith returns the routes whose certificate or passwords are in the secret f. It returns nil for a config.
 func RoutesWith(s *State, f *clusterpb.File) []*clusterpb.HostRoute {
-	return routesWith(objectsOf(s), f)
+	return objectsOf(s).routesWith(f)
 }
 
-func routesWith(o *objects, f *clusterpb.File) (routes []*clusterpb.HostRoute) {
+func (o *objects) routesWith(f *clusterpb.File) (routes []*clusterpb.HostRoute) {
 	if f.GetSpec().GetKind() != file.Secret {
 		return nil
 	}
@@ -286,8 +286,8 @@ func rollbackSecretIndex(svc *clusterpb.Service) (names []string) {
 }
 
 // checkRouteSecretUnused fails if a route uses the secret f, or would use it after a rollout is rolled back.
-func checkRouteSecretUnused(tx *tx, f *clusterpb.File) error {
-	if routes := routesWith(&tx.objects, f); len(routes) > 0 {
+func (tx *tx) checkRouteSecretUnused(f *clusterpb.File) error {
+	if routes := tx.routesWith(f); len(routes) > 0 {
 		return reject(precondition, "%s is in use by route %s", file.Name(f.GetSpec()), spec.RouteName(routes[0].GetRoute()))
 	}
 	for svc := range tx.services.with(serviceByRollbackSecret, f.GetSpec().GetName()) {

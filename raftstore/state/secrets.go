@@ -92,7 +92,7 @@ func PutTokenKeys(version uint64, keys *clusterpb.TokenKeys) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_PutTokenKeys{PutTokenKeys: &raftpb.PutTokenKeys{Version: version, Keys: keys}}}
 }
 
-func putTokenKeys(tx *tx, p *raftpb.PutTokenKeys) error {
+func (tx *tx) putTokenKeys(p *raftpb.PutTokenKeys) error {
 	old := tx.secrets.one()
 	if old == nil {
 		return noCluster()
@@ -108,7 +108,7 @@ func putTokenKeys(tx *tx, p *raftpb.PutTokenKeys) error {
 
 // setUnlockKey ensures that an unlock key exists if and only if the cluster's spec enables
 // autolock. It uses the given key, or else the existing one.
-func setUnlockKey(tx *tx, given string) error {
+func (tx *tx) setUnlockKey(given string) error {
 	old, key := tx.secrets.one(), ""
 	if tx.cluster.one().GetSpec().GetAutolock() {
 		if key = cmp.Or(given, old.GetUnlockKey()); key == "" {
@@ -125,7 +125,7 @@ func setUnlockKey(tx *tx, given string) error {
 
 // outdateGossipKeys marks all gossip keys as compromised by requesting three rotations. There are
 // at most three keys, and each rotation replaces one.
-func outdateGossipKeys(tx *tx) {
+func (tx *tx) outdateGossipKeys() {
 	old := tx.secrets.one()
 	if old == nil {
 		return
@@ -146,7 +146,7 @@ func SetPublishedHost(p *raftpb.SetPublishedHost) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetPublishedHost{SetPublishedHost: p}}
 }
 
-func setPublishedHost(tx *tx, p *raftpb.SetPublishedHost) error {
+func (tx *tx) setPublishedHost(p *raftpb.SetPublishedHost) error {
 	if tx.secrets.one() == nil {
 		return noCluster()
 	}

@@ -208,14 +208,14 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	}
 	switch next := rollout.Respecified(old, svc.GetSpec()); {
 	case spec.IsJob(svc.GetSpec()):
-		svc.Job = jobAfterPut(tx, old, svc, p.GetRollback())
+		svc.Job = tx.jobAfterPut(old, svc, p.GetRollback())
 	case exists && svc.GetSpecVersion() != old.GetSpecVersion():
 		svc.Update = rollout.Begin(p.GetRollback(), p.GetMessage(), tx.now)
 		if p.GetFollows() != nil {
 			svc.Update = rollout.TurnBack(nil, p.GetMessage(), tx.now)
 		}
 		svc.Update.ImageUpdate, svc.Update.IgnoreGuards = isImageUpdate(p), p.GetIgnoreGuards()
-		if isStopped(tx, svc) { // no tasks to replace: the service uses the new spec when it resumes
+		if tx.isStopped(svc) { // no tasks to replace: the service uses the new spec when it resumes
 			svc.Update = rollout.Complete(svc.GetUpdate(), tx.now)
 		}
 		svc.Update.Version = tx.index
@@ -230,13 +230,13 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		svc.ImageUpdateVersion = svc.GetSpecVersion()
 	}
 	if svc.GetSpecVersion() == old.GetSpecVersion() {
-		liftGuards(tx, old, svc)
+		tx.liftGuards(old, svc)
 	}
 	if p.GetIgnoreGuards() && old.GetUpdate().GetAutomaticRollback() {
-		recordRepeat(tx, old, svc)
+		tx.recordRepeat(old, svc)
 	}
 	set(tx, &tx.services, svc)
-	propagateImages(tx, svc)
+	tx.propagateImages(svc)
 	return nil
 }
 
@@ -250,7 +250,7 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	if err != nil {
 		return nil, err
 	}
-	virtual, err := virtualAddresses(tx, old, next.GetSpec())
+	virtual, err := tx.virtualAddresses(old, next.GetSpec())
 	if err != nil {
 		return nil, err
 	}
@@ -263,14 +263,14 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	if old.GetAutoscale() != nil { // a rollback restores the spec, but keeps the autoscaled replicas
 		svc.Spec = withReplicas(svc.GetSpec(), spec.Replicas(old.GetSpec()))
 	}
-	svc.Ports, svc.Virtual, svc.Files, svc.DockerForm = ports, virtual, files, dockerFormAfter(tx, old, next)
-	recordVerdict(tx, old, svc, next)
+	svc.Ports, svc.Virtual, svc.Files, svc.DockerForm = ports, virtual, files, tx.dockerFormAfter(old, next)
+	tx.recordVerdict(old, svc, next)
 	if svc.GetSpec().GetImageUpdates() == nil {
 		svc.ImageChecks = nil
 	}
 	svc.Version = tx.index
 	svc.UpdatedAt = timestamppb.New(tx.now)
-	copyPortRestrictions(tx, old.GetId(), ports)
+	tx.copyPortRestrictions(old.GetId(), ports)
 	if old.GetSpec() == nil || replacesTasks(old, svc) {
 		svc.SpecVersion = tx.index
 	}
@@ -284,7 +284,7 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 
 // dockerFormAfter returns the DockerForm field that a service has after a write. A rollback restores the value that was
 // stored with the earlier spec.
-func dockerFormAfter(tx *tx, old *clusterpb.Service, next *raftpb.PutService) *clusterpb.DockerForm {
+func (tx *tx) dockerFormAfter(old *clusterpb.Service, next *raftpb.PutService) *clusterpb.DockerForm {
 	if next.GetRollback() {
 		for _, r := range slices.Backward(old.GetHistory()) {
 			was, is := proto.CloneOf(r.GetSpec().GetTask()), next.GetSpec().GetTask()
@@ -319,7 +319,7 @@ func (tx *tx) deleteService(d *raftpb.DeleteService) error {
 	if !ok {
 		return reject(notFound, "service %s is gone", d.GetId())
 	}
-	removeService(tx, svc)
+	tx.removeService(svc)
 	return nil
 }
 
@@ -333,7 +333,7 @@ func SetRebalanceStatus(svc *clusterpb.Service, status *clusterpb.RebalanceStatu
 	}}
 }
 
-func setRebalanceStatus(tx *tx, c *raftpb.SetRebalanceStatus) error {
+func (tx *tx) setRebalanceStatus(c *raftpb.SetRebalanceStatus) error {
 	old, ok := tx.services.get(c.GetServiceId())
 	if !ok || c.GetStatus() == nil {
 		return nil
@@ -358,7 +358,7 @@ func PauseService(svc *clusterpb.Service, paused bool) *raftpb.Change {
 
 // pauseService pauses or resumes a service. Paused time does not count toward a rollout's deadlines or a run's
 // timeout. Scheduled times during the pause do not count as missed runs.
-func pauseService(tx *tx, p *raftpb.PauseService) error {
+func (tx *tx) pauseService(p *raftpb.PauseService) error {
 	old, ok := tx.services.get(p.GetId())
 	if !ok {
 		return reject(notFound, "service %s is gone", p.GetId())
@@ -385,7 +385,7 @@ func pauseService(tx *tx, p *raftpb.PauseService) error {
 }
 
 // isStopped reports whether the service is paused, and all its tasks have been requested to stop.
-func isStopped(tx *tx, svc *clusterpb.Service) bool {
+func (tx *tx) isStopped(svc *clusterpb.Service) bool {
 	return svc.GetPausedToZero() && !slices.ContainsFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), lifecycle.Wanted)
 }
 
@@ -403,7 +403,7 @@ func AutoscaleService(svc *clusterpb.Service, policy *clusterpb.AutoscalePolicy,
 
 // autoscaleService adds no history record. An hour of frequent scaling would otherwise evict the
 // specs that users want to roll back to.
-func autoscaleService(tx *tx, a *raftpb.AutoscaleService) error {
+func (tx *tx) autoscaleService(a *raftpb.AutoscaleService) error {
 	old, ok := tx.services.get(a.GetId())
 	if !ok {
 		return reject(notFound, "service %s is gone", a.GetId())

@@ -47,7 +47,7 @@ func DeleteSilence(s *clusterpb.Silence) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteSilence{DeleteSilence: c}}
 }
 
-func putSilence(tx *tx, s *clusterpb.Silence) error {
+func (tx *tx) putSilence(s *clusterpb.Silence) error {
 	ofUser := 0
 	for other := range tx.silences.all() {
 		if other.GetUser() == s.GetUser() {
@@ -67,7 +67,7 @@ func putSilence(tx *tx, s *clusterpb.Silence) error {
 	return nil
 }
 
-func deleteSilence(tx *tx, c *raftpb.DeleteSilence) {
+func (tx *tx) deleteSilence(c *raftpb.DeleteSilence) {
 	if s, ok := tx.silences.get(c.GetId()); ok && s.GetCreatedAt().AsTime().Equal(c.GetCreatedAt().AsTime()) {
 		remove(tx, &tx.silences, s)
 	}

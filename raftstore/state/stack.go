@@ -96,14 +96,14 @@ func ChangeStack(c *raftpb.ChangeStack) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_ChangeStack{ChangeStack: c}}
 }
 
-func changeStack(tx *tx, c *raftpb.ChangeStack) error {
+func (tx *tx) changeStack(c *raftpb.ChangeStack) error {
 	if ChangesDocuments(c) {
-		return changeDocuments(tx, c)
+		return tx.changeDocuments(c)
 	}
-	return changeStackObjects(tx, c)
+	return tx.changeStackObjects(c)
 }
 
-func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
+func (tx *tx) changeStackObjects(c *raftpb.ChangeStack) error {
 	if c.GetName() == "" {
 		return reject(invalid, "a stack needs a name")
 	}
@@ -115,29 +115,29 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	if old.GetVersion() != c.GetVersion() {
 		return reject(conflict, "stack %s was changed meanwhile", c.GetName())
 	}
-	removeBalancers(tx, c)
-	files, err := putResources(tx, c)
+	tx.removeBalancers(c)
+	files, err := tx.putResources(c)
 	if err != nil {
 		return err
 	}
-	if err := putServices(tx, c); err != nil {
+	if err := tx.putServices(c); err != nil {
 		return err
 	}
-	if err := cmp.Or(propagateStackFiles(tx, c, files), pauseServices(tx, c.GetPaused())); err != nil {
+	if err := cmp.Or(tx.propagateStackFiles(c, files), tx.pauseServices(c.GetPaused())); err != nil {
 		return err
 	}
 	// Update the routes before the sweep removes retired objects, because the sweep keeps any secret that a route uses.
-	if err := updateHosts(tx); err != nil {
+	if err := tx.updateHosts(); err != nil {
 		return err
 	}
 	s := shallow(old)
-	if ChangesDocuments(c) || c.GetRemove() && removeDocuments(tx, c.GetName()) {
+	if ChangesDocuments(c) || c.GetRemove() && tx.removeDocuments(c.GetName()) {
 		s.DocumentsVersion = tx.index
 	}
 	s.Version, s.UpdatedAt, s.Retired, s.Removing = tx.index, now, c.GetRetired(), c.GetRemove()
 	for _, r := range c.GetRevisions() {
 		r = shallow(r)
-		r.CreatedAt, r.Rollouts = now, stackRollouts(tx, stack.Present(old), r)
+		r.CreatedAt, r.Rollouts = now, tx.stackRollouts(stack.Present(old), r)
 		s.Revisions = stack.Append(s.GetRevisions(), r, tx.ServiceByName)
 	}
 	if present := stack.Present(s); present != nil && (c.GetSource() != nil || c.GetInputs() != nil) {
@@ -152,30 +152,30 @@ func changeStackObjects(tx *tx, c *raftpb.ChangeStack) error {
 	}
 	set(tx, &tx.stacks, s)
 	for _, f := range files {
-		pruneRevisions(tx, f)
+		tx.pruneRevisions(f)
 	}
-	releaseContents(tx, old)
-	sweepStack(tx, s.GetId())
+	tx.releaseContents(old)
+	tx.sweepStack(s.GetId())
 	tx.resultID = strconv.FormatUint(stack.Present(s).GetNumber(), 10)
 	return nil
 }
 
 // propagateStackFiles passes new content to the services. The "files" argument lists the secrets and configs that were
 // stored for c.Files, in the same order.
-func propagateStackFiles(tx *tx, c *raftpb.ChangeStack, files []*clusterpb.File) error {
+func (tx *tx) propagateStackFiles(c *raftpb.ChangeStack, files []*clusterpb.File) error {
 	byNoRoll := make(map[bool][]*clusterpb.File)
 	for i, f := range files {
 		noRoll := ChangesDocuments(c) && c.GetFiles()[i].GetNoRoll()
 		byNoRoll[noRoll] = append(byNoRoll[noRoll], f)
 	}
-	return cmp.Or(propagateFiles(tx, byNoRoll[true], true), propagateFiles(tx, byNoRoll[false], false))
+	return cmp.Or(tx.propagateFiles(byNoRoll[true], true), tx.propagateFiles(byNoRoll[false], false))
 }
 
 // pauseServices pauses or resumes services by ID.
-func pauseServices(tx *tx, paused map[string]bool) error {
+func (tx *tx) pauseServices(paused map[string]bool) error {
 	for _, id := range slices.Sorted(maps.Keys(paused)) {
 		svc, _ := tx.services.get(id)
-		if err := pauseService(tx, &raftpb.PauseService{Id: id, Version: svc.GetVersion(), Paused: paused[id]}); err != nil {
+		if err := tx.pauseService(&raftpb.PauseService{Id: id, Version: svc.GetVersion(), Paused: paused[id]}); err != nil {
 			return err
 		}
 	}
@@ -184,26 +184,26 @@ func pauseServices(tx *tx, paused map[string]bool) error {
 
 // putResources writes the networks, secrets, configs and volumes that services refer to. It returns
 // the secrets and configs.
-func putResources(tx *tx, c *raftpb.ChangeStack) (files []*clusterpb.File, err error) {
+func (tx *tx) putResources(c *raftpb.ChangeStack) (files []*clusterpb.File, err error) {
 	for _, n := range c.GetNetworks() {
 		if err := tx.createNetwork(n); err != nil {
 			return nil, err
 		}
 	}
 	for _, p := range c.GetFiles() {
-		f, err := storeFile(tx, p)
+		f, err := tx.storeFile(p)
 		if err != nil {
 			return nil, err
 		}
 		files = append(files, f)
 	}
 	for _, v := range c.GetNewVolumes() {
-		if err := createVolume(tx, v); err != nil {
+		if err := tx.createVolume(v); err != nil {
 			return nil, err
 		}
 	}
 	for _, v := range c.GetVolumes() {
-		if err := updateVolume(tx, v); err != nil {
+		if err := tx.updateVolume(v); err != nil {
 			return nil, err
 		}
 	}
@@ -211,16 +211,16 @@ func putResources(tx *tx, c *raftpb.ChangeStack) (files []*clusterpb.File, err e
 }
 
 // putServices removes the retired services, and writes the other services and the balancers.
-func putServices(tx *tx, c *raftpb.ChangeStack) error {
+func (tx *tx) putServices(c *raftpb.ChangeStack) error {
 	for _, ref := range c.GetRetired() {
 		if svc, ok := tx.services.get(ref.GetId()); ok && ref.GetKind() == stack.Service {
-			removeWithGrace(tx, svc.GetId(), c.GetStopGrace())
-			removeService(tx, svc)
+			tx.removeWithGrace(svc.GetId(), c.GetStopGrace())
+			tx.removeService(svc)
 		}
 	}
-	before := stageServices(tx, c.GetServices())
+	before := tx.stageServices(c.GetServices())
 	for _, p := range c.GetServices() {
-		if err := putStaged(tx, before[p.GetId()], p, c.GetPolicies()[p.GetId()]); err != nil {
+		if err := tx.putStaged(before[p.GetId()], p, c.GetPolicies()[p.GetId()]); err != nil {
 			errCause, message := split(err)
 			if name := "service " + p.GetSpec().GetName(); !strings.HasPrefix(message, name) {
 				return reject(errCause, "%s: %s", name, message)
@@ -228,13 +228,13 @@ func putServices(tx *tx, c *raftpb.ChangeStack) error {
 			return err
 		}
 	}
-	return putBalancers(tx, c)
+	return tx.putBalancers(c)
 }
 
 // stageServices replaces each service with a placeholder that has its next spec and ports, and returns the originals by
 // ID. Each service is thus validated against the future state of the others. Without the placeholders, two services
 // could not swap ports: the service written first would conflict with the other service's old ports.
-func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Service {
+func (tx *tx) stageServices(puts []*raftpb.PutService) map[string]*clusterpb.Service {
 	claimed := make(map[port.Key]bool)
 	for _, p := range puts {
 		for _, key := range publishedKeys(p.GetSpec().GetPorts()) {
@@ -257,7 +257,7 @@ func stageServices(tx *tx, puts []*raftpb.PutService) map[string]*clusterpb.Serv
 
 // putStaged writes a service in place of its placeholder. old is nil for a new service, and policy
 // is nil if the service is not autoscaled.
-func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clusterpb.AutoscalePolicy) error {
+func (tx *tx) putStaged(old *clusterpb.Service, p *raftpb.PutService, policy *clusterpb.AutoscalePolicy) error {
 	tx.services.delete(p.GetId())
 	if old != nil {
 		// Clear the old policy first. Otherwise the service would keep its autoscaled replica count.
@@ -270,14 +270,14 @@ func putStaged(tx *tx, old *clusterpb.Service, p *raftpb.PutService, policy *clu
 	if err := tx.putService(p); err != nil || policy == nil {
 		return err
 	}
-	return autoscaleService(tx, &raftpb.AutoscaleService{
+	return tx.autoscaleService(&raftpb.AutoscaleService{
 		Id: p.GetId(), Version: tx.index, Policy: policy, Replicas: spec.Replicas(p.GetSpec()), Reason: "its stack set other bounds",
 	})
 }
 
 // stackRollouts returns the rollouts of a new revision: the rollouts that the command started, and the previous
 // revision's rollouts that have not been superseded.
-func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*clusterpb.StackRollout {
+func (tx *tx) stackRollouts(previous, next *clusterpb.StackRevision) map[string]*clusterpb.StackRollout {
 	rollouts := make(map[string]*clusterpb.StackRollout)
 	for name, r := range previous.GetRollouts() {
 		if svc, _ := tx.ServiceByName(name); svc.GetSpecVersion() == r.GetSpecVersion() {
@@ -294,20 +294,20 @@ func stackRollouts(tx *tx, previous, next *clusterpb.StackRevision) map[string]*
 
 // recordFallback records the automatic rollback of a rollout that a stack started. Otherwise the next deploy
 // would mistake the rollback for a manual change.
-func recordFallback(tx *tx, failed, back *clusterpb.Service) {
+func (tx *tx) recordFallback(failed, back *clusterpb.Service) {
 	hasFailed := func(r *clusterpb.StackRollout) bool { return r.GetSpecVersion() == failed.GetSpecVersion() }
 	next := &clusterpb.StackRollout{SpecVersion: failed.GetSpecVersion(), Fallback: rollout.Present(back).GetNumber()}
-	replaceStackRollout(tx, failed, hasFailed, next)
+	tx.replaceStackRollout(failed, hasFailed, next)
 }
 
 // recordRepeat undoes recordFallback when a user repeats the failed rollout without its guards.
-func recordRepeat(tx *tx, back, repeated *clusterpb.Service) {
+func (tx *tx) recordRepeat(back, repeated *clusterpb.Service) {
 	fellBack := func(r *clusterpb.StackRollout) bool { return r.GetFallback() == rollout.Present(back).GetNumber() }
-	replaceStackRollout(tx, back, fellBack, &clusterpb.StackRollout{SpecVersion: repeated.GetSpecVersion()})
+	tx.replaceStackRollout(back, fellBack, &clusterpb.StackRollout{SpecVersion: repeated.GetSpecVersion()})
 }
 
 // replaceStackRollout replaces the matching rollouts of a service in the revisions of its stack.
-func replaceStackRollout(tx *tx, svc *clusterpb.Service, match func(*clusterpb.StackRollout) bool, next *clusterpb.StackRollout) {
+func (tx *tx) replaceStackRollout(svc *clusterpb.Service, match func(*clusterpb.StackRollout) bool, next *clusterpb.StackRollout) {
 	old, ok := tx.stacks.get(stack.Of(svc.GetSpec()))
 	if !ok {
 		return

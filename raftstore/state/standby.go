@@ -29,18 +29,18 @@ func Standby(s *State, name string) (*clusterpb.Node, *clusterpb.StandbyRound) {
 // FenceArmed reports whether both nodes of a volume's standby take part in its current lease, which an automatic failover
 // requires. The obstacle is the source's reason why a writer cannot be fenced. It is empty if a report is only missing.
 func FenceArmed(s *State, name string) (armed bool, obstacle string) {
-	return fenceArmed(objectsOf(s), name)
+	return objectsOf(s).fenceArmed(name)
 }
 
-func fenceArmed(o *objects, name string) (armed bool, obstacle string) {
+func (o *objects) fenceArmed(name string) (armed bool, obstacle string) {
 	v, _ := o.Volume(name)
-	source, target := leaseReports(o, v)
+	source, target := o.leaseReports(v)
 	confirmed := source != nil && target != nil
-	return confirmed && source.GetObstacle() == "" && !leaseWaived(o, name), source.GetObstacle()
+	return confirmed && source.GetObstacle() == "" && !o.leaseWaived(name), source.GetObstacle()
 }
 
 // leaseReports returns both nodes' reports for the current lease of a volume. Either may be nil.
-func leaseReports(o *objects, v *clusterpb.Volume) (source, target *clusterpb.VolumeFence) {
+func (o *objects) leaseReports(v *clusterpb.Volume) (source, target *clusterpb.VolumeFence) {
 	sourceNode, _ := o.nodes.get(v.GetStandby().GetSource())
 	targetNode, _ := o.nodes.get(v.GetStandby().GetTarget())
 	epoch := o.cluster.one().GetRecovery().GetEpoch()
@@ -48,7 +48,7 @@ func leaseReports(o *objects, v *clusterpb.Volume) (source, target *clusterpb.Vo
 }
 
 // keepFenceReport stores a node's last report in the record of its missing copy, so that the volume can still fail over.
-func keepFenceReport(tx *tx, v *clusterpb.Volume, n *clusterpb.Node, c *clusterpb.VolumeCopy) {
+func (tx *tx) keepFenceReport(v *clusterpb.Volume, n *clusterpb.Node, c *clusterpb.VolumeCopy) {
 	settings := tx.cluster.one()
 	report := lease.Report(v, n, settings.GetRecovery().GetEpoch())
 	if report == nil || c.GetSuperseded() || !feature.LastRound.In(settings) {
@@ -61,20 +61,20 @@ func keepFenceReport(tx *tx, v *clusterpb.Volume, n *clusterpb.Node, c *clusterp
 }
 
 // LeaseWaived reports whether either node of a volume's standby has waived its current lease.
-func LeaseWaived(s *State, name string) bool { return leaseWaived(objectsOf(s), name) }
+func LeaseWaived(s *State, name string) bool { return objectsOf(s).leaseWaived(name) }
 
-func leaseWaived(o *objects, name string) bool {
+func (o *objects) leaseWaived(name string) bool {
 	v, _ := o.Volume(name)
-	source, target := leaseReports(o, v)
+	source, target := o.leaseReports(v)
 	return source.GetWaived() || target.GetWaived()
 }
 
 // LeaseExtended reports whether the writers of a volume may still hold the lease that was extended for a planned stop.
-func LeaseExtended(s *State, name string) bool { return leaseExtended(objectsOf(s), name) }
+func LeaseExtended(s *State, name string) bool { return objectsOf(s).leaseExtended(name) }
 
-func leaseExtended(o *objects, name string) bool {
+func (o *objects) leaseExtended(name string) bool {
 	v, _ := o.Volume(name)
-	source, target := leaseReports(o, v)
+	source, target := o.leaseReports(v)
 	ended := source.GetEndedExtension() == v.GetLeaseExtension() || target.GetEndedExtension() == v.GetLeaseExtension()
 	return lease.Of(v) > 0 && v.GetLeaseExtension() > 0 && !ended
 }
@@ -104,33 +104,33 @@ func standbyWarnings(s *State, removed *clusterpb.Node) (warnings []string) {
 }
 
 // startFailover records a failover on its volumes. Unlike a move, it has no requirements for the source.
-func startFailover(tx *tx, names []string, m *clusterpb.VolumeMove) error {
+func (tx *tx) startFailover(names []string, m *clusterpb.VolumeMove) error {
 	for _, name := range names {
-		v, err := editVolume(tx, name)
+		v, err := tx.editVolume(name)
 		if err != nil {
 			return err
 		}
 		if volume.Moving(v.GetMove()) || volume.Restoring(v) || v.GetStandby().GetTarget() != m.GetTarget() {
 			return reject(conflict, "volume %s was changed meanwhile", name)
 		}
-		if armed, _ := fenceArmed(&tx.objects, name); m.GetAutomatic() && (!armed || v.GetStandby().GetSource() != m.GetSource()) {
+		if armed, _ := tx.fenceArmed(name); m.GetAutomatic() && (!armed || v.GetStandby().GetSource() != m.GetSource()) {
 			return reject(conflict, "the fence of volume %s is not armed", name)
 		}
-		if m.GetAutomatic() && leaseExtended(&tx.objects, name) {
+		if m.GetAutomatic() && tx.leaseExtended(name) {
 			return reject(conflict, "the lease of volume %s is extended", name)
 		}
-		setMove(tx, v, m)
-		putVolume(tx, v)
+		tx.setMove(v, m)
+		tx.putVolume(v)
 	}
 	return nil
 }
 
 // finishFailover supersedes all copies of a volume except the one on the target, and fences the copy on the source.
-func finishFailover(tx *tx, name, target string) error {
-	if err := chooseVolumeCopy(tx, &raftpb.ChooseVolumeCopy{Name: name, NodeId: target}); err != nil {
+func (tx *tx) finishFailover(name, target string) error {
+	if err := tx.chooseVolumeCopy(&raftpb.ChooseVolumeCopy{Name: name, NodeId: target}); err != nil {
 		return err
 	}
-	v, err := editVolume(tx, name)
+	v, err := tx.editVolume(name)
 	if err != nil {
 		return err
 	}
@@ -140,13 +140,13 @@ func finishFailover(tx *tx, name, target string) error {
 		}
 	}
 	recordFailover(v)
-	putVolume(tx, v)
+	tx.putVolume(v)
 	return nil
 }
 
 // undoDrain activates the source of a planned failover that fails after it has stopped the tasks. They could not start
 // again on a drained node, whereas they would still be serving there without the setting.
-func undoDrain(tx *tx, m *clusterpb.VolumeMove) error {
+func (tx *tx) undoDrain(m *clusterpb.VolumeMove) error {
 	n, _ := tx.nodes.get(m.GetSource())
 	drained := n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN
 	if m.GetTrigger() != clusterpb.VolumeMove_TRIGGER_DRAIN || !volume.Frozen(m) || !drained {
@@ -162,8 +162,8 @@ func RemoveVolumeCopy(name, nodeID string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RemoveVolumeCopy{RemoveVolumeCopy: &raftpb.RemoveVolumeCopy{Name: name, NodeId: nodeID}}}
 }
 
-func removeVolumeCopy(tx *tx, r *raftpb.RemoveVolumeCopy) error {
-	v, err := editVolume(tx, r.GetName())
+func (tx *tx) removeVolumeCopy(r *raftpb.RemoveVolumeCopy) error {
+	v, err := tx.editVolume(r.GetName())
 	if err != nil {
 		return err
 	}
@@ -172,7 +172,7 @@ func removeVolumeCopy(tx *tx, r *raftpb.RemoveVolumeCopy) error {
 		return reject(conflict, "volume %s was changed meanwhile", r.GetName())
 	}
 	c.Removed = true
-	putVolume(tx, v)
+	tx.putVolume(v)
 	return nil
 }
 

@@ -73,7 +73,7 @@ func begin(s *State, index uint64, now time.Time) *tx {
 	for _, t := range tx.tables() {
 		t.begin()
 	}
-	setTime(tx, s, now)
+	tx.setTime(s, now)
 	tx.stamp = timestamppb.New(tx.now)
 	return tx
 }

@@ -28,11 +28,11 @@ func RetiringStacks(s *State) iter.Seq[*clusterpb.Stack] {
 // remaining object has to wait.
 func TrySweep(s *State, name string) (due bool, waiting []string) {
 	tx := begin(s, s.Index+1, s.Time)
-	waiting = sweepStack(tx, name)
+	waiting = tx.sweepStack(name)
 	return tx.changed, waiting
 }
 
-func sweepStack(tx *tx, name string) (waiting []string) {
+func (tx *tx) sweepStack(name string) (waiting []string) {
 	old, ok := tx.stacks.get(name)
 	if !ok {
 		return nil
@@ -45,17 +45,17 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 			if ref.GetKind() != of {
 				continue
 			}
-			if err := sweepObject(tx, s, ref); err != nil {
+			if err := tx.sweepObject(s, ref); err != nil {
 				s.Retired, waiting = append(s.Retired, ref), append(waiting, err.Error())
 			}
 		}
 	}
 	switch {
-	case len(s.GetRetired()) == 0 && (s.GetRemoving() || isDismantled(tx, s)):
+	case len(s.GetRetired()) == 0 && (s.GetRemoving() || tx.isDismantled(s)):
 		remove(tx, &tx.stacks, s)
-		releaseContents(tx, s)
+		tx.releaseContents(s)
 		if s.GetDocumentsVersion() != 0 {
-			raiseWatermark(tx)
+			tx.raiseWatermark()
 		}
 	case len(s.GetRetired()) < len(old.GetRetired()):
 		set(tx, &tx.stacks, s)
@@ -66,7 +66,7 @@ func sweepStack(tx *tx, name string) (waiting []string) {
 // sweepObject removes a retired object, or returns the reason why the removal has to wait. If a service references the
 // object again, sweepObject keeps the object and returns nil. The Retired field of s lists the objects whose removal
 // this sweep has already postponed.
-func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
+func (tx *tx) sweepObject(s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	switch ref.GetKind() {
 	case stack.Service:
 		for t := range tx.tasks.with(taskByService, ref.GetId()) {
@@ -77,20 +77,20 @@ func sweepObject(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 		return nil
 	case stack.Volume:
 		if s.GetDocumentsVersion() != 0 {
-			return sweepClaim(tx, ref.GetName())
+			return tx.sweepClaim(ref.GetName())
 		}
-		return sweepVolume(tx, s, ref.GetName())
+		return tx.sweepVolume(s, ref.GetName())
 	case stack.Network:
-		return sweepNetwork(tx, s, ref)
+		return tx.sweepNetwork(s, ref)
 	default:
-		return sweepFile(tx, s, ref.GetId())
+		return tx.sweepFile(s, ref.GetId())
 	}
 }
 
-func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
+func (tx *tx) sweepVolume(s *clusterpb.Stack, name string) error {
 	// Stop waiting if the volume was already removed manually. A volume that is created later with the same
 	// name is a different volume and must not be swept.
-	if v, _ := tx.Volume(name); v.GetRemoved() || !isKnown(tx, name) {
+	if v, _ := tx.Volume(name); v.GetRemoved() || !tx.isKnown(name) {
 		return nil
 	}
 	if slices.ContainsFunc(s.GetRetired(), func(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Service }) {
@@ -103,10 +103,10 @@ func sweepVolume(tx *tx, s *clusterpb.Stack, name string) error {
 		}
 		return reject(precondition, "volume %s stays until all tasks have stopped", name)
 	}
-	return removeVolume(tx, &raftpb.RemoveVolume{Name: name})
+	return tx.removeVolume(&raftpb.RemoveVolume{Name: name})
 }
 
-func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
+func (tx *tx) sweepNetwork(s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 	if _, ok := tx.networks.get(ref.GetId()); !ok || tx.services.has(serviceByNetwork, ref.GetName()) || tx.balancers.has(balancerByNetwork, ref.GetName()) {
 		return nil
 	}
@@ -126,9 +126,9 @@ func sweepNetwork(tx *tx, s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 
 // sweepFile removes a secret or config. Unlike a manual removal, it keeps the contents that a stack
 // may roll back to.
-func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
+func (tx *tx) sweepFile(s *clusterpb.Stack, fileID string) error {
 	f, ok := tx.files.get(fileID)
-	if !ok || IsBackupSecret(tx.cluster.one(), f) || IsACMESecret(tx.cluster.one(), f) || len(routesWith(&tx.objects, f)) > 0 {
+	if !ok || IsBackupSecret(tx.cluster.one(), f) || IsACMESecret(tx.cluster.one(), f) || len(tx.routesWith(f)) > 0 {
 		return nil
 	}
 	for range tx.ServicesWith(fileID) {
@@ -139,13 +139,13 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 			return nil
 		}
 	}
-	if err := checkFileUnused(tx, f); err != nil {
+	if err := tx.checkFileUnused(f); err != nil {
 		return err
 	}
 	remove(tx, &tx.files, f)
 	for _, r := range f.GetRevisions() {
-		if !isInHistory(tx, fileID, r.GetNumber()) {
-			deleteContent(tx, fileID, r.GetNumber())
+		if !tx.isInHistory(fileID, r.GetNumber()) {
+			tx.deleteContent(fileID, r.GetNumber())
 		}
 	}
 	return nil
@@ -154,7 +154,7 @@ func sweepFile(tx *tx, s *clusterpb.Stack, fileID string) error {
 // isDismantled reports whether a stack's objects were removed one by one, as "docker stack rm" does. That command keeps
 // volumes, so it has no visible effect on a stack that declares only volumes. isDismantled always returns false for
 // such a stack.
-func isDismantled(tx *tx, s *clusterpb.Stack) bool {
+func (tx *tx) isDismantled(s *clusterpb.Stack) bool {
 	if tx.documents.has(documentByStack, s.GetId()) {
 		return false
 	}
@@ -176,20 +176,20 @@ func isDismantled(tx *tx, s *clusterpb.Stack) bool {
 }
 
 // isInHistory reports whether any stack revision references that revision of a secret or config.
-func isInHistory(tx *tx, fileID string, revision uint64) bool {
+func (tx *tx) isInHistory(fileID string, revision uint64) bool {
 	return tx.stacks.has(stackByContent, contentID(fileID, revision))
 }
 
 // releaseContents deletes the content of a secret or config if only the stack's former history referenced that content.
-func releaseContents(tx *tx, former *clusterpb.Stack) {
+func (tx *tx) releaseContents(former *clusterpb.Stack) {
 	for _, r := range former.GetRevisions() {
 		for _, kept := range r.GetFiles() {
 			switch f, exists := tx.files.get(kept.GetFileId()); {
-			case isInHistory(tx, kept.GetFileId(), kept.GetRevision()):
+			case tx.isInHistory(kept.GetFileId(), kept.GetRevision()):
 			case exists:
-				pruneRevisions(tx, f)
+				tx.pruneRevisions(f)
 			default:
-				deleteContent(tx, kept.GetFileId(), kept.GetRevision())
+				tx.deleteContent(kept.GetFileId(), kept.GetRevision())
 			}
 		}
 	}

@@ -67,7 +67,7 @@ func taskKind() *kind[*clusterpb.Task] {
 		object: (*raftpb.SnapshotItem).GetTask,
 		restore: func(tx *tx, t *clusterpb.Task) {
 			tx.shareSpec(t)
-			updateLoad(tx, nil, t)
+			tx.updateLoad(nil, t)
 		},
 		shiftTimes: shiftTaskTimes,
 		belongs:    func(t *clusterpb.Task) (owner, node string) { return t.GetServiceId(), t.GetNodeId() },
@@ -224,9 +224,9 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	if err := tx.attach(t, next.GetAttachments()); err != nil {
 		return err
 	}
-	t.Files = followedFiles(tx, t) // the template may be an earlier task or an entry of the history
+	t.Files = tx.followedFiles(t) // the template may be an earlier task or an entry of the history
 	tx.shareSpec(t)
-	setExpectations(tx, t)
+	tx.setExpectations(t)
 	now := tx.stamp
 	if t.GetCreatedAt() == nil {
 		// This is only a fallback. Orchestrators normally set CreatedAt themselves, so that a new task is always newer
@@ -276,7 +276,7 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 		return nil
 	}
 	n, ok := tx.nodes.get(a.GetNodeId())
-	if !ok || !volumesAdmit(tx, old, n) {
+	if !ok || !tx.volumesAdmit(old, n) {
 		return nil
 	}
 	t := shallowTask(old)
@@ -328,7 +328,7 @@ func (tx *tx) claimAddress(t *clusterpb.Task, text string) (string, error) {
 	for svc := range tx.services.with(serviceByAddress, addressKey(addr)) {
 		return "", reject(conflict, "address %s is in use by service %s", text, svc.GetSpec().GetName())
 	}
-	if b, ok := balancerWith(&tx.objects, balancerByAddress, text); ok {
+	if b, ok := tx.balancerWith(balancerByAddress, text); ok {
 		return "", reject(conflict, "address %s is in use by Kubernetes Service %s", text, balancerName(b.GetSpec()))
 	}
 	if tx.nodes.has(nodeByEndpoint, text) {
@@ -394,9 +394,9 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 		t.RunningAt = tx.stamp
 	}
 	recordCrashes(t, old, tx.stamp)
-	recordReadiness(tx, t, old)
-	recordPorts(tx, t, old)
-	recordBinds(tx, t)
+	tx.recordReadiness(t, old)
+	tx.recordPorts(t, old)
+	tx.recordBinds(t)
 	tx.setTask(t)
 	return nil
 }
@@ -423,19 +423,19 @@ func (tx *tx) orphanTasks(n *clusterpb.Node) {
 func (tx *tx) deleteTask(d *raftpb.DeleteTask) error {
 	if old, ok := tx.tasks.get(d.GetId()); ok {
 		remove(tx, &tx.tasks, old)
-		updateLoad(tx, old, nil)
+		tx.updateLoad(old, nil)
 		tx.releaseVirtual(old)
-		releaseSubnets(tx, old)
+		tx.releaseSubnets(old)
 	}
 	return nil
 }
 
 func (tx *tx) setTask(t *clusterpb.Task) {
 	t.Version = tx.index
-	updateLoad(tx, tx.tasks.put(t), t)
+	tx.updateLoad(tx.tasks.put(t), t)
 	touch(tx, tx.tasks.kind, t)
 	if lifecycle.Ended(t.GetStatus().GetState()) {
 		tx.releaseVirtual(t)
-		releaseSubnets(tx, t)
+		tx.releaseSubnets(t)
 	}
 }

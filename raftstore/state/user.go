@@ -49,7 +49,7 @@ func userKind() *kind[*clusterpb.User] {
 
 // shiftCredentials corrects the credentials that were created while the clock was ahead. Shifting the older ones would
 // lock their users out. So would trusting a clock that was reset to a time before the cluster's creation.
-func shiftCredentials(tx *tx, by time.Duration) {
+func (tx *tx) shiftCredentials(by time.Duration) {
 	if c := tx.cluster.one(); !feature.CredentialClock.In(c) || tx.now.Before(c.GetCreatedAt().AsTime()) {
 		return
 	}
@@ -82,10 +82,10 @@ func (u Users) Named(name string) (*clusterpb.User, bool) { return objectsOf(u.s
 // Owner returns the user who has the credential, even if the credential is no longer valid. Owner returns nil if there
 // is no such user.
 func (u Users) Owner(credentialID string) *clusterpb.User {
-	return credentialOwner(objectsOf(u.state), credentialID)
+	return objectsOf(u.state).credentialOwner(credentialID)
 }
 
-func credentialOwner(o *objects, credentialID string) *clusterpb.User {
+func (o *objects) credentialOwner(credentialID string) *clusterpb.User {
 	for owner := range o.users.with(userByCredential, credentialID) {
 		return owner
 	}
@@ -110,7 +110,7 @@ func DeleteUser(name string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_DeleteUser{DeleteUser: &raftpb.DeleteUser{Name: name}}}
 }
 
-func putUser(tx *tx, next *clusterpb.User) error {
+func (tx *tx) putUser(next *clusterpb.User) error {
 	if next.GetName() == "" {
 		return reject(invalid, "a user needs a name")
 	}
@@ -122,32 +122,32 @@ func putUser(tx *tx, next *clusterpb.User) error {
 		return reject(exhausted, "there are %d users already: remove one", maxUsers)
 	}
 	for _, c := range next.GetCredentials() {
-		if owner := credentialOwner(&tx.objects, c.GetId()); owner != nil && owner != old {
+		if owner := tx.credentialOwner(c.GetId()); owner != nil && owner != old {
 			return reject(alreadyExists, "credential %.12s belongs to another user", c.GetId())
 		}
 	}
-	replaceUser(tx, old, applyOIDCSettings(tx, next))
+	tx.replaceUser(old, tx.applyOIDCSettings(next))
 	return nil
 }
 
 // applyOIDCSettings applies the OIDC settings to an identity provider's user. This runs in the state machine, so new
 // settings take effect as soon as their log entry is applied. They therefore also apply to a login that was authorized
 // before that entry but is committed after it.
-func applyOIDCSettings(tx *tx, u *clusterpb.User) *clusterpb.User {
+func (tx *tx) applyOIDCSettings(u *clusterpb.User) *clusterpb.User {
 	return oidc.Conform(u, tx.cluster.one().GetSpec().GetOidc(), tx.now)
 }
 
-func applyOIDCSettingsToAll(tx *tx) {
+func (tx *tx) applyOIDCSettingsToAll() {
 	for _, old := range slices.Collect(tx.users.all()) {
-		if next := applyOIDCSettings(tx, old); next != old {
-			replaceUser(tx, old, next)
+		if next := tx.applyOIDCSettings(old); next != old {
+			tx.replaceUser(old, next)
 		}
 	}
 }
 
 // replaceUser creates, replaces or removes a user. old is nil on creation, and next is nil on
 // removal.
-func replaceUser(tx *tx, old, next *clusterpb.User) {
+func (tx *tx) replaceUser(old, next *clusterpb.User) {
 	switch {
 	case next != nil:
 		u, now := shallow(next), timestamppb.New(tx.now)
@@ -158,13 +158,13 @@ func replaceUser(tx *tx, old, next *clusterpb.User) {
 	}
 }
 
-func deleteUser(tx *tx, name string) error {
+func (tx *tx) deleteUser(name string) error {
 	u, ok := tx.users.get(name)
 	if !ok {
 		return reject(notFound, "no user %q", name)
 	}
 	remove(tx, &tx.users, u)
-	keepUsedTokens(tx, u)
+	tx.keepUsedTokens(u)
 	// Up to this point, the user's record has prevented a replay of the user's last ID token. To keep that protection,
 	// store the token's issue time in the cluster object. Logins then reject every token issued at or before that time.
 	if issued := u.GetIdentity().GetIssuedAt(); oidc.Replayable(u, tx.now) && issued.AsTime().After(tx.cluster.one().GetSpentIdTokens().AsTime()) {
@@ -176,7 +176,7 @@ func deleteUser(tx *tx, name string) error {
 }
 
 // keepUsedTokens moves a removed user's used tokens to the cluster, so that no other trust admits them.
-func keepUsedTokens(tx *tx, u *clusterpb.User) {
+func (tx *tx) keepUsedTokens(u *clusterpb.User) {
 	if len(u.GetUsedTokens()) == 0 {
 		return
 	}

@@ -20,7 +20,7 @@ import (
 // network that the spec no longer lists, the service keeps all its VIPs until its last task there has ended.
 //
 // virtualAddresses rejects an unknown network, and a name or address that is already in use in a network.
-func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
+func (tx *tx) virtualAddresses(old *clusterpb.Service, next *clusterpb.ServiceSpec) (virtual []*clusterpb.Attachment, err error) {
 	var former []*clusterpb.Attachment
 	for _, a := range next.GetTask().GetNetworks() {
 		if network.IsPredefined(a.GetNetwork()) {
@@ -38,7 +38,7 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 		}
 		var own *clusterpb.Attachment
 		if spec.HasVirtual(next) {
-			if own, err = ownAddress(tx, n, old, a.GetAddresses()); err != nil {
+			if own, err = tx.ownAddress(n, old, a.GetAddresses()); err != nil {
 				return nil, err
 			}
 			virtual = append(virtual, own)
@@ -52,7 +52,7 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 	}
 	virtual = append(virtual, former...)
 	for _, a := range old.GetVirtual() {
-		if network.In(virtual, a.GetNetworkId()) == nil && hasTasksIn(&tx.objects, old.GetId(), a.GetNetworkId()) {
+		if network.In(virtual, a.GetNetworkId()) == nil && tx.hasTasksIn(old.GetId(), a.GetNetworkId()) {
 			virtual = append(virtual, a)
 		}
 	}
@@ -62,7 +62,7 @@ func virtualAddresses(tx *tx, old *clusterpb.Service, next *clusterpb.ServiceSpe
 // ownAddress returns a service's VIPs in a network. It keeps the existing attachment if the attachment includes all
 // requested addresses. Otherwise it uses the requested addresses, and allocates free ones for the other address
 // families. If old is nil, ownAddress allocates the addresses of a task or a standalone container in the same way.
-func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, requested []string) (*clusterpb.Attachment, error) {
+func (tx *tx) ownAddress(n *clusterpb.Network, old *clusterpb.Service, requested []string) (*clusterpb.Attachment, error) {
 	for _, had := range old.GetVirtual() {
 		isMissing := func(addr string) bool { return !slices.Contains(had.GetAddresses(), addr) }
 		if had.GetNetworkId() == n.GetId() && !slices.ContainsFunc(requested, isMissing) {
@@ -75,7 +75,7 @@ func ownAddress(tx *tx, n *clusterpb.Network, old *clusterpb.Service, requested 
 		}
 	}
 	if len(requested) < len(n.GetSubnets()) {
-		free, err := chooseVirtual(tx, n)
+		free, err := tx.chooseVirtual(n)
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +106,7 @@ func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error
 	for svc := range o.services.with(serviceByAddress, addressKey(addr)) {
 		return reject(alreadyExists, "address %s of network %s is that of service %s", addr, n.GetSpec().GetName(), svc.GetSpec().GetName())
 	}
-	if b, ok := balancerWith(o, balancerByAddress, text); ok {
+	if b, ok := o.balancerWith(balancerByAddress, text); ok {
 		return reject(alreadyExists, "address %s of network %s is in use by Kubernetes Service %s", addr, n.GetSpec().GetName(), balancerName(b.GetSpec()))
 	}
 	for t := range o.tasks.with(taskByAddress, taskAddressKey(text)) {
@@ -121,7 +121,7 @@ func (o *objects) checkRequestedAddress(n *clusterpb.Network, text string) error
 
 // chooseVirtual allocates free VIPs in a network. It searches downward from the last allocation and wraps around to the
 // top. This delays the reuse of released addresses as long as possible, because clients may still use those addresses.
-func chooseVirtual(tx *tx, n *clusterpb.Network) (*clusterpb.Attachment, error) {
+func (tx *tx) chooseVirtual(n *clusterpb.Network) (*clusterpb.Attachment, error) {
 	hosts := network.HostsOf(n)
 	var last uint32
 	if addr, err := netip.ParseAddr(n.GetLastVirtual()); err == nil {
@@ -156,7 +156,7 @@ func (tx *tx) releaseVirtual(ended *clusterpb.Task) {
 	}
 	left := func(a *clusterpb.Attachment) bool {
 		n, _ := tx.networks.get(a.GetNetworkId())
-		return !slices.Contains(networkIndex(old), n.GetSpec().GetName()) && !hasTasksIn(&tx.objects, old.GetId(), a.GetNetworkId())
+		return !slices.Contains(networkIndex(old), n.GetSpec().GetName()) && !tx.hasTasksIn(old.GetId(), a.GetNetworkId())
 	}
 	if !slices.ContainsFunc(old.GetVirtual(), left) {
 		return
@@ -167,7 +167,7 @@ func (tx *tx) releaseVirtual(ended *clusterpb.Task) {
 }
 
 // hasTasksIn reports whether the service has an unfinished task in the network.
-func hasTasksIn(o *objects, serviceID, networkID string) bool {
+func (o *objects) hasTasksIn(serviceID, networkID string) bool {
 	for t := range o.tasks.with(taskByService, serviceID) {
 		if slices.Contains(attachmentIndex(t), networkID) {
 			return true

@@ -17,7 +17,7 @@ func IsVolatile(d *clusterpb.Document) bool {
 func namespaceID(name string) string { return name + "/namespaces/" + name }
 
 // writeVolatile replaces one version of a document. The command returns its log index.
-func writeVolatile(tx *tx, w *raftpb.WriteVolatile) error {
+func (tx *tx) writeVolatile(w *raftpb.WriteVolatile) error {
 	if !IsVolatile(w.GetDocument()) {
 		return reject(invalid, "the document is not a Lease or an Event")
 	}
@@ -37,14 +37,14 @@ func writeVolatile(tx *tx, w *raftpb.WriteVolatile) error {
 		remove(tx, &tx.documents, old)
 	}
 	if !exists && w.GetKeep() > 0 {
-		trimDocuments(tx, d.GetStack(), int(w.GetKeep()), func(other *clusterpb.Document) bool { return other.GetResource() == d.GetResource() })
+		tx.trimDocuments(d.GetStack(), int(w.GetKeep()), func(other *clusterpb.Document) bool { return other.GetResource() == d.GetResource() })
 	}
 	tx.resultID = strconv.FormatUint(tx.index, 10)
 	return nil
 }
 
 // trimDocuments deletes the selected documents of a stack, except for the most recently written ones.
-func trimDocuments(tx *tx, stackName string, keep int, selected func(*clusterpb.Document) bool) {
+func (tx *tx) trimDocuments(stackName string, keep int, selected func(*clusterpb.Document) bool) {
 	all := slices.Collect(tx.documents.with(documentByStack, stackName))
 	all = slices.DeleteFunc(all, func(d *clusterpb.Document) bool { return !selected(d) })
 	slices.SortStableFunc(all, func(a, b *clusterpb.Document) int { return cmp.Compare(b.GetVersion(), a.GetVersion()) })

@@ -56,9 +56,9 @@ func (o *objects) Volumes() iter.Seq[*clusterpb.Volume] { return o.volumes.all()
 
 // VolumeHolders returns the nodes that have a volume, starting with the node where a task used it last. During
 // a move, only one of the two copies counts.
-func VolumeHolders(s *State, name string) []*clusterpb.Node { return volumeHolders(objectsOf(s), name) }
+func VolumeHolders(s *State, name string) []*clusterpb.Node { return objectsOf(s).volumeHolders(name) }
 
-func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
+func (o *objects) volumeHolders(name string) (holders []*clusterpb.Node) {
 	v, _ := o.Volume(name)
 	for n := range o.nodes.all() {
 		if volume.On(n, name) != nil && volume.Allows(v.GetMove(), n.GetId()) {
@@ -77,9 +77,9 @@ func volumeHolders(o *objects, name string) (holders []*clusterpb.Node) {
 
 // VolumeTasks returns the assigned, unfinished tasks, keyed by the names of their volumes. It scans
 // all tasks.
-func VolumeTasks(s *State) map[string][]*clusterpb.Task { return volumeTasks(objectsOf(s)) }
+func VolumeTasks(s *State) map[string][]*clusterpb.Task { return objectsOf(s).volumeTasks() }
 
-func volumeTasks(o *objects) map[string][]*clusterpb.Task {
+func (o *objects) volumeTasks() map[string][]*clusterpb.Task {
 	tasks := make(map[string][]*clusterpb.Task)
 	for t := range o.tasks.all() {
 		if n, ok := o.nodes.get(t.GetNodeId()); ok && !lifecycle.Ended(t.GetStatus().GetState()) {
@@ -153,7 +153,7 @@ func RemoveVolume(name string) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_RemoveVolume{RemoveVolume: &raftpb.RemoveVolume{Name: name}}}
 }
 
-func createVolume(tx *tx, c *raftpb.CreateVolume) error {
+func (tx *tx) createVolume(c *raftpb.CreateVolume) error {
 	name := c.GetSpec().GetName()
 	if name == "" {
 		return reject(invalid, "a volume needs a name")
@@ -161,7 +161,7 @@ func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 	if old, ok := tx.Volume(name); ok && old.GetRemoved() {
 		return reject(precondition, "volume %s is being removed: a node that is down may still have it", name)
 	}
-	if isKnown(tx, name) {
+	if tx.isKnown(name) {
 		return rejectName("volume", name, "")
 	}
 	ids := make(map[string]string)
@@ -176,27 +176,27 @@ func createVolume(tx *tx, c *raftpb.CreateVolume) error {
 		}
 		ids[key] = f.GetId()
 	}
-	putVolume(tx, &clusterpb.Volume{
+	tx.putVolume(&clusterpb.Volume{
 		Id: name, CreatedAt: timestamppb.New(tx.now), Spec: c.GetSpec(), Policy: c.GetPolicy(), SecretIds: ids, DockerForm: c.GetDockerForm(),
 	})
 	return nil
 }
 
-func putVolume(tx *tx, v *clusterpb.Volume) {
+func (tx *tx) putVolume(v *clusterpb.Volume) {
 	v.Version, v.UpdatedAt = tx.index, timestamppb.New(tx.now)
 	set(tx, &tx.volumes, v)
 }
 
 // editVolume returns a mutable copy of a volume's record. It creates a record for a volume that exists only on nodes.
 // For an external volume, the new record omits the reported mount options, because records are sent to all nodes.
-func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
+func (tx *tx) editVolume(name string) (*clusterpb.Volume, error) {
 	if v, ok := tx.Volume(name); ok {
 		if v.GetRemoved() {
 			return nil, reject(precondition, "volume %s is being removed", name)
 		}
 		return proto.CloneOf(v), nil
 	}
-	holders := volumeHolders(&tx.objects, name)
+	holders := tx.volumeHolders(name)
 	if len(holders) == 0 {
 		return nil, reject(notFound, "no volume %q", name)
 	}
@@ -213,8 +213,8 @@ func editVolume(tx *tx, name string) (*clusterpb.Volume, error) {
 	return &clusterpb.Volume{Id: name, CreatedAt: nodeVolume.GetCreatedAt(), Spec: nodeVolume.GetSpec()}, nil
 }
 
-func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
-	v, err := editVolume(tx, u.GetName())
+func (tx *tx) updateVolume(u *raftpb.UpdateVolume) error {
+	v, err := tx.editVolume(u.GetName())
 	if err != nil {
 		return err
 	}
@@ -226,7 +226,7 @@ func updateVolume(tx *tx, u *raftpb.UpdateVolume) error {
 	if u.Scope != nil {
 		v.Policy.Scope = u.GetScope()
 	}
-	putVolume(tx, v)
+	tx.putVolume(v)
 	return nil
 }
 
@@ -235,8 +235,8 @@ func SetVolumeStatus(s *raftpb.SetVolumeStatus) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetVolumeStatus{SetVolumeStatus: s}}
 }
 
-func setVolumeStatus(tx *tx, s *raftpb.SetVolumeStatus) error {
-	v, err := editVolume(tx, s.GetName())
+func (tx *tx) setVolumeStatus(s *raftpb.SetVolumeStatus) error {
+	v, err := tx.editVolume(s.GetName())
 	if err != nil {
 		return err
 	}
@@ -258,28 +258,28 @@ func setVolumeStatus(tx *tx, s *raftpb.SetVolumeStatus) error {
 		}
 		v.LeaseVersion = lease.NextVersion(v, old, tx.index)
 	}
-	putVolume(tx, v)
+	tx.putVolume(v)
 	return nil
 }
 
-func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
+func (tx *tx) startVolumeMove(s *raftpb.StartVolumeMove) error {
 	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() && !s.GetMove().GetFailover() {
 		return reject(invalid, "a move needs an id and two nodes")
 	}
-	m, tasks := shallow(s.GetMove()), volumeTasks(&tx.objects)
+	m, tasks := shallow(s.GetMove()), tx.volumeTasks()
 	m.Phase, m.StartedAt = volume.Copying, timestamppb.New(tx.now)
 	if m.GetFailover() {
-		return startFailover(tx, s.GetNames(), m)
+		return tx.startFailover(s.GetNames(), m)
 	}
 	for _, name := range s.GetNames() {
-		v, err := editVolume(tx, name)
+		v, err := tx.editVolume(name)
 		if err != nil {
 			return err
 		}
 		if err := checkNotRestoring(v); err != nil {
 			return err
 		}
-		if source := soleVolumeHolder(&tx.objects, name); volume.Moving(v.GetMove()) || source == nil || source.GetId() != m.GetSource() {
+		if source := tx.soleVolumeHolder(name); volume.Moving(v.GetMove()) || source == nil || source.GetId() != m.GetSource() {
 			return reject(conflict, "volume %s was changed meanwhile", name)
 		}
 		for _, t := range tasks[name] {
@@ -287,13 +287,13 @@ func startVolumeMove(tx *tx, s *raftpb.StartVolumeMove) error {
 				return reject(precondition, "service %s is making a volume %s on another node", t.GetServiceName(), name)
 			}
 		}
-		setMove(tx, v, m)
-		putVolume(tx, v)
+		tx.setMove(v, m)
+		tx.putVolume(v)
 	}
 	return nil
 }
 
-func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
+func (tx *tx) advanceVolumeMove(a *raftpb.AdvanceVolumeMove) error {
 	for _, old := range slices.Collect(tx.Volumes()) {
 		if old.GetMove() == nil || old.GetMove().GetId() != a.GetId() {
 			continue
@@ -301,43 +301,43 @@ func advanceVolumeMove(tx *tx, a *raftpb.AdvanceVolumeMove) error {
 		if old.GetMove().GetPhase() != a.GetFrom() {
 			return reject(conflict, "the move of volume %s has gone on meanwhile", old.GetId())
 		}
-		if err := enterMovePhase(tx, old, a); err != nil {
+		if err := tx.enterMovePhase(old, a); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func enterMovePhase(tx *tx, old *clusterpb.Volume, a *raftpb.AdvanceVolumeMove) error {
+func (tx *tx) enterMovePhase(old *clusterpb.Volume, a *raftpb.AdvanceVolumeMove) error {
 	v := proto.CloneOf(old)
 	m := v.GetMove()
 	m.Phase, m.Err, m.Synced = a.GetTo(), a.GetErr(), m.GetSynced() || a.GetSynced()
-	recordMove(tx, v)
+	tx.recordMove(v)
 	switch {
 	case a.GetTo() == volume.Cleaning, a.GetTo() == volume.Done && lease.Planned(m):
-		moveBackupSeries(tx, v)
+		tx.moveBackupSeries(v)
 	case a.GetTo() == volume.Stopping:
 		m.StoppedAt = timestamppb.New(tx.now)
 	case a.GetTo() == volume.Switching && m.GetAutomatic():
 		m.FencedAt = timestamppb.New(tx.now)
 	}
-	putVolume(tx, v)
+	tx.putVolume(v)
 	switch {
 	case a.GetTo() == volume.Done && m.GetFailover():
-		return finishFailover(tx, v.GetId(), m.GetTarget())
+		return tx.finishFailover(v.GetId(), m.GetTarget())
 	case a.GetTo() == volume.Failed:
-		return undoDrain(tx, old.GetMove())
+		return tx.undoDrain(old.GetMove())
 	}
 	return nil
 }
 
 // isKnown reports whether a volume has a record or exists on a node.
-func isKnown(tx *tx, name string) bool {
+func (tx *tx) isKnown(name string) bool {
 	_, ok := tx.Volume(name)
-	return ok || existsOnAnyNode(tx, name)
+	return ok || tx.existsOnAnyNode(name)
 }
 
-func existsOnAnyNode(tx *tx, name string) bool {
+func (tx *tx) existsOnAnyNode(name string) bool {
 	for n := range tx.nodes.all() {
 		if volume.On(n, name) != nil {
 			return true
@@ -347,19 +347,19 @@ func existsOnAnyNode(tx *tx, name string) bool {
 }
 
 // removeVolume marks an unused volume for removal by the nodes.
-func removeVolume(tx *tx, r *raftpb.RemoveVolume) error {
+func (tx *tx) removeVolume(r *raftpb.RemoveVolume) error {
 	name := r.GetName()
-	if !isKnown(tx, name) {
+	if !tx.isKnown(name) {
 		return reject(notFound, "no volume %q", name)
 	}
 	if users := tx.VolumeUsers()[name]; len(users) > 0 {
 		return reject(precondition, "volume %s is in use by %s", name, formatServiceNames(users))
 	}
-	return markRemoved(tx, name)
+	return tx.markRemoved(name)
 }
 
 // markRemoved makes the nodes delete a volume, unless it is being moved.
-func markRemoved(tx *tx, name string) error {
+func (tx *tx) markRemoved(name string) error {
 	now := timestamppb.New(tx.now)
 	old, ok := tx.Volume(name)
 	if !ok {
@@ -373,18 +373,18 @@ func markRemoved(tx *tx, name string) error {
 	}
 	v := shallow(old)
 	v.Removed, v.Move, v.SecretIds, v.Copies, v.Standby, v.Restore = true, nil, nil, nil, nil, nil
-	putVolume(tx, v)
-	pruneVolumeRecords(tx)
+	tx.putVolume(v)
+	tx.pruneVolumeRecords()
 	return nil
 }
 
 // pruneVolumeRecords deletes the records of removed volumes that no longer exist on any node.
-func pruneVolumeRecords(tx *tx) {
+func (tx *tx) pruneVolumeRecords() {
 	for _, v := range slices.Collect(tx.Volumes()) {
-		if v.GetRemoved() && !existsOnAnyNode(tx, v.GetSpec().GetName()) {
+		if v.GetRemoved() && !tx.existsOnAnyNode(v.GetSpec().GetName()) {
 			remove(tx, &tx.volumes, v)
 			if next := v.GetSuccessor(); next != nil {
-				putVolume(tx, &clusterpb.Volume{Id: v.GetId(), CreatedAt: timestamppb.New(tx.now), Spec: next.GetSpec(), Policy: next.GetPolicy()})
+				tx.putVolume(&clusterpb.Volume{Id: v.GetId(), CreatedAt: timestamppb.New(tx.now), Spec: next.GetSpec(), Policy: next.GetPolicy()})
 			}
 		}
 	}
@@ -392,7 +392,7 @@ func pruneVolumeRecords(tx *tx) {
 
 // volumesAdmit reports whether a task may use its volumes on a node. The check is needed because a volume's move, drain
 // or removal may have started after the scheduler chose the node.
-func volumesAdmit(tx *tx, t *clusterpb.Task, n *clusterpb.Node) bool {
+func (tx *tx) volumesAdmit(t *clusterpb.Task, n *clusterpb.Node) bool {
 	return !slices.ContainsFunc(spec.VolumesOf(t, n), func(name string) bool {
 		v, _ := tx.Volume(name)
 		return volume.Unavailable(v) != "" || !volume.Allows(v.GetMove(), n.GetId())
@@ -427,17 +427,17 @@ func isVolume(ref *clusterpb.ObjectRef) bool { return ref.GetKind() == stack.Vol
 
 // cancelVolumeOrders cancels pending moves and removals, so that node reports alone determine where
 // each volume is.
-func cancelVolumeOrders(tx *tx) {
+func (tx *tx) cancelVolumeOrders() {
 	for _, old := range slices.Collect(tx.Volumes()) {
 		switch {
 		case old.GetRemoved():
 			remove(tx, &tx.volumes, old)
 		case volume.Restoring(old):
-			revertRestore(tx, old)
+			tx.revertRestore(old)
 		case volume.Moving(old.GetMove()):
 			v := proto.CloneOf(old)
 			v.Move.Phase, v.Move.Err = volume.Failed, "the cluster was recovered"
-			putVolume(tx, v)
+			tx.putVolume(v)
 		}
 	}
 	for _, old := range slices.Collect(tx.stacks.with(stackRetiring, "")) {
@@ -445,7 +445,7 @@ func cancelVolumeOrders(tx *tx) {
 			s := shallow(old)
 			s.Version, s.Retired = tx.index, slices.DeleteFunc(slices.Clone(old.GetRetired()), isVolume)
 			set(tx, &tx.stacks, s)
-			sweepStack(tx, s.GetId()) // removes its record if only volumes were left
+			tx.sweepStack(s.GetId()) // removes its record if only volumes were left
 		}
 	}
 }

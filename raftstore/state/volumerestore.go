@@ -20,7 +20,7 @@ func SetDataRestore(r *clusterpb.DataRestore) *raftpb.Change {
 	return &raftpb.Change{Kind: &raftpb.Change_SetDataRestore{SetDataRestore: &raftpb.SetDataRestore{Restore: r}}}
 }
 
-func setDataRestore(tx *tx, r *clusterpb.DataRestore) error {
+func (tx *tx) setDataRestore(r *clusterpb.DataRestore) error {
 	old := tx.secrets.one()
 	if old == nil {
 		return noCluster()
@@ -31,23 +31,23 @@ func setDataRestore(tx *tx, r *clusterpb.DataRestore) error {
 	return nil
 }
 
-func putVolumeRestores(tx *tx, p *raftpb.PutVolumeRestores) error {
+func (tx *tx) putVolumeRestores(p *raftpb.PutVolumeRestores) error {
 	for _, item := range p.GetItems() {
-		if err := putVolumeRestore(tx, item); err != nil {
+		if err := tx.putVolumeRestore(item); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func putVolumeRestore(tx *tx, item *raftpb.PutVolumeRestores_Item) error {
+func (tx *tx) putVolumeRestore(item *raftpb.PutVolumeRestores_Item) error {
 	name, to := item.GetSpec().GetName(), item.GetTo()
 	if to.GetCreates() && item.GetFrom() == nil {
-		if err := createVolume(tx, &raftpb.CreateVolume{Spec: item.GetSpec()}); err != nil {
+		if err := tx.createVolume(&raftpb.CreateVolume{Spec: item.GetSpec()}); err != nil {
 			return err
 		}
 	}
-	v, err := editVolume(tx, name)
+	v, err := tx.editVolume(name)
 	if err != nil {
 		return err
 	}
@@ -58,30 +58,30 @@ func putVolumeRestore(tx *tx, item *raftpb.PutVolumeRestores_Item) error {
 	if volume.Restoring(v) && volume.Moving(v.GetMove()) {
 		return reject(precondition, "volume %s is being moved", name)
 	}
-	putVolume(tx, v)
+	tx.putVolume(v)
 	switch {
 	case to.GetPhase() == volume.RestoreDone:
-		return chooseRestoredCopy(tx, v)
-	case to.GetPhase() == volume.RestoreCanceled && to.GetCreates() && !existsOnAnyNode(tx, name) && len(tx.VolumeUsers()[name]) == 0:
-		return markRemoved(tx, name)
+		return tx.chooseRestoredCopy(v)
+	case to.GetPhase() == volume.RestoreCanceled && to.GetCreates() && !tx.existsOnAnyNode(name) && len(tx.VolumeUsers()[name]) == 0:
+		return tx.markRemoved(name)
 	}
 	return nil
 }
 
 // chooseRestoredCopy supersedes the other copies of a restored volume. If the copy is standalone, or if its services
 // have a separate copy on each node, only the missing copies are superseded.
-func chooseRestoredCopy(tx *tx, old *clusterpb.Volume) error {
+func (tx *tx) chooseRestoredCopy(old *clusterpb.Volume) error {
 	name, nodeID := old.GetId(), old.GetRestore().GetNodeId()
 	n, _ := tx.nodes.get(nodeID)
-	if !perNodeVolumes(&tx.objects, n)[name] && !volume.On(n, name).GetStandalone() {
-		return chooseVolumeCopy(tx, &raftpb.ChooseVolumeCopy{Name: name, NodeId: nodeID})
+	if !tx.perNodeVolumes(n)[name] && !volume.On(n, name).GetStandalone() {
+		return tx.chooseVolumeCopy(&raftpb.ChooseVolumeCopy{Name: name, NodeId: nodeID})
 	}
 	v := proto.CloneOf(old)
 	v.Copies = slices.DeleteFunc(v.GetCopies(), presentOn(nodeID))
 	for _, c := range v.GetCopies() {
 		c.Superseded = true
 	}
-	putVolume(tx, v)
+	tx.putVolume(v)
 	return nil
 }
 
@@ -95,12 +95,12 @@ func checkNotRestoring(v *clusterpb.Volume) error {
 
 // revertRestore handles a restore that a recovered state lists as unfinished. The restore may have finished since, so
 // repeating it could delete newer data. An automatic restore starts over, because it never replaces data.
-func revertRestore(tx *tx, old *clusterpb.Volume) {
+func (tx *tx) revertRestore(old *clusterpb.Volume) {
 	v := proto.CloneOf(old)
 	if r := v.GetRestore(); r.GetAutomatic() {
 		r.Phase = volume.RestorePending
 	} else {
 		r.Phase, r.Err, r.Obstacle = volume.RestoreCanceled, "the cluster was recovered", ""
 	}
-	putVolume(tx, v)
+	tx.putVolume(v)
 }

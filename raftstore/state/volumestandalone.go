@@ -14,7 +14,7 @@ import (
 // or removed. Such a record has its copy's creation time, or none while there is no copy. An earlier time would count as
 // the cluster's own definition, which exempts the volume from the rule that only admins may use it. The arguments are
 // the old and the next version of the node. Call it after the node is changed in the state.
-func followStandaloneCopies(tx *tx, old, next *clusterpb.Node) {
+func (tx *tx) followStandaloneCopies(old, next *clusterpb.Node) {
 	if !feature.StandaloneCopies.In(tx.cluster.one()) {
 		return
 	}
@@ -27,24 +27,24 @@ func followStandaloneCopies(tx *tx, old, next *clusterpb.Node) {
 		}
 		current := volume.On(next, name)
 		if current == nil {
-			if holders := volumeHolders(&tx.objects, name); len(holders) > 0 {
+			if holders := tx.volumeHolders(name); len(holders) > 0 {
 				current = volume.On(holders[0], name)
 			}
 		}
 		switch {
-		case current == nil && !outlivesCopies(tx, recorded):
+		case current == nil && !tx.outlivesCopies(recorded):
 			remove(tx, &tx.volumes, recorded)
 		case !proto.Equal(recorded.GetCreatedAt(), current.GetCreatedAt()):
 			v := proto.CloneOf(recorded)
 			v.CreatedAt = current.GetCreatedAt()
-			putVolume(tx, v)
+			tx.putVolume(v)
 		}
 	}
 }
 
 // outlivesCopies reports whether a record is still needed when no node has the volume. The data may have been lost
 // instead of removed, so a standby must stay.
-func outlivesCopies(tx *tx, v *clusterpb.Volume) bool {
+func (tx *tx) outlivesCopies(v *clusterpb.Volume) bool {
 	return v.GetStandby() != nil || len(v.GetCopies()) > 0 || volume.Moving(v.GetMove()) || volume.Restoring(v) ||
 		len(tx.VolumeUsers()[v.GetId()]) > 0
 }

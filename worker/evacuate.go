@@ -35,10 +35,10 @@ func (w *Worker) Evacuate(ctx context.Context) error {
 		left, stopping := w.tasks.running()
 		switch {
 		case left == 0:
-			err := awaitFailovers(ctx, w)
+			err := w.awaitFailovers(ctx)
 			w.AwaitDNS(ctx, start)
 			return err
-		case stopping > 0 || hasSession(w):
+		case stopping > 0 || w.hasSession():
 			progress = time.Now()
 		case time.Since(progress) > managerTimeout:
 			return fmt.Errorf("%d tasks are still running on this node: no manager was reachable for %s", left, managerTimeout)
@@ -52,7 +52,7 @@ func (w *Worker) Evacuate(ctx context.Context) error {
 }
 
 // awaitFailovers keeps the node up while its volumes move to their standbys, which need a last round from it.
-func awaitFailovers(ctx context.Context, w *Worker) error {
+func (w *Worker) awaitFailovers(ctx context.Context) error {
 	hasStandby := func(v *clusterpb.Volume) bool { return v.GetStandby().GetSource() == w.cfg.NodeID }
 	isLeaving := func(v *clusterpb.Volume) bool { return hasStandby(v) && volume.FailingOver(v) }
 	exists := func(matches func(*clusterpb.Volume) bool) bool {
@@ -79,7 +79,7 @@ func awaitFailovers(ctx context.Context, w *Worker) error {
 // from them since start. It does not wait if the node is alone or has no session.
 func (w *Worker) AwaitDNS(ctx context.Context, start time.Time) {
 	desired := w.currentDesired()
-	for len(desired.peers) > 0 && time.Since(start) < desired.settings.GetDnsLinger().AsDuration() && hasSession(w) {
+	for len(desired.peers) > 0 && time.Since(start) < desired.settings.GetDnsLinger().AsDuration() && w.hasSession() {
 		if !wait.Sleep(ctx, evacuationPeriod) {
 			return
 		}
@@ -88,10 +88,10 @@ func (w *Worker) AwaitDNS(ctx context.Context, start time.Time) {
 
 // IsWithdrawn reports whether the leader keeps visitors away from this node. isKnown is false without a session.
 func (w *Worker) IsWithdrawn() (isWithdrawn, isKnown bool) {
-	return slices.Contains(w.currentDesired().settings.GetWithdrawnNodes(), w.cfg.NodeID), hasSession(w)
+	return slices.Contains(w.currentDesired().settings.GetWithdrawnNodes(), w.cfg.NodeID), w.hasSession()
 }
 
-func hasSession(w *Worker) bool {
+func (w *Worker) hasSession() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	select {

@@ -30,7 +30,7 @@ func (a Archives) Export(ctx context.Context, names []*clusterpb.NodeImage, w io
 	if len(found) == 0 {
 		return fmt.Errorf("image %s is not on this node: %w", content, errdefs.ErrNotFound)
 	}
-	release, err := leaseContent(ctx, s, found[:1])
+	release, err := s.leaseContent(ctx, found[:1])
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (a Archives) Import(ctx context.Context, names []*clusterpb.NodeImage, r io
 		return fmt.Errorf("import image: %w", err)
 	}
 	defer func() { _ = done(context.WithoutCancel(ctx)) }() // if this fails, the lease expires later
-	list, err := receiveArchive(ctx, s, r)
+	list, err := s.receiveArchive(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -71,12 +71,12 @@ func (a Archives) Import(ctx context.Context, names []*clusterpb.NodeImage, r io
 	if err := setChildLabels(ctx, s.cfg.Client.ContentStore(), target); err != nil {
 		return err
 	}
-	if _, err := unpackEntry(ctx, s, list[0].record(), nil); err != nil {
+	if _, err := s.unpackEntry(ctx, list[0].record(), nil); err != nil {
 		return incompleteArchiveError(err)
 	}
 	defer s.changed.Notify()
 	for _, i := range names {
-		if err := restoreName(ctx, s, i, target); err != nil {
+		if err := s.restoreName(ctx, i, target); err != nil {
 			return err
 		}
 	}
@@ -85,7 +85,7 @@ func (a Archives) Import(ctx context.Context, names []*clusterpb.NodeImage, r io
 
 // restoreName recreates an admin's tag with its original time, so that it never takes precedence over a later build.
 // Any other name is stored like a copy from another node.
-func restoreName(ctx context.Context, s *Store, i *clusterpb.NodeImage, target ocispec.Descriptor) error {
+func (s *Store) restoreName(ctx context.Context, i *clusterpb.NodeImage, target ocispec.Descriptor) error {
 	r, err := image.Parse(i.GetName())
 	if err != nil {
 		return err

@@ -24,11 +24,11 @@ func FindBlobs(ctx context.Context, s *Store, digests []string) ([]string, error
 	if err := id.Few("digests", digests); err != nil {
 		return nil, err
 	}
-	blobs, err := readableBlobs(s.inNamespace(ctx), s)
+	blobs, err := s.readableBlobs(s.inNamespace(ctx))
 	return slices.DeleteFunc(slices.Clone(digests), func(d string) bool { return !blobs[digest.Digest(d)] }), err
 }
 
-func readableBlobs(ctx context.Context, s *Store) (map[digest.Digest]bool, error) {
+func (s *Store) readableBlobs(ctx context.Context) (map[digest.Digest]bool, error) {
 	list, err := s.records().readable(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list images: %w", err)
@@ -54,8 +54,8 @@ func readableBlobs(ctx context.Context, s *Store) (map[digest.Digest]bool, error
 }
 
 // blobOpener opens the blobs that a thin archive omits.
-func blobOpener(ctx context.Context, s *Store) thintar.Opener {
-	readable := sync.OnceValues(func() (map[digest.Digest]bool, error) { return readableBlobs(ctx, s) })
+func (s *Store) blobOpener(ctx context.Context) thintar.Opener {
+	readable := sync.OnceValues(func() (map[digest.Digest]bool, error) { return s.readableBlobs(ctx) })
 	return func(d digest.Digest) (io.ReadCloser, int64, error) {
 		blobs, err := readable()
 		if err != nil {

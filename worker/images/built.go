@@ -24,23 +24,23 @@ func AddBuilt(ctx context.Context, s *Store, target ocispec.Descriptor, names []
 	ctx = s.inNamespace(ctx)
 	defer s.changed.Notify()
 	if pushed {
-		return markAllPushed(ctx, s, entries)
+		return s.markAllPushed(ctx, entries)
 	}
 	kept, err := s.records().keep(ctx, target)
 	if err != nil {
 		return err
 	}
-	emit(ctx, s, "create", kept)
+	s.emit(ctx, "create", kept)
 	_, err = s.bindAll(ctx, "tag", entries)
 	return err
 }
 
-func markAllPushed(ctx context.Context, s *Store, entries []archiveEntry) error {
+func (s *Store) markAllPushed(ctx context.Context, entries []archiveEntry) error {
 	for _, e := range entries {
 		if err := markPushed(ctx, s.records(), e.record()); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("image %q: record the push: %w", e.ref.Familiar(), err)
 		}
-		emit(ctx, s, "push", e.record())
+		s.emit(ctx, "push", e.record())
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ type Cluster interface {
 
 // orderTag advances the timestamp in the labels of a new tag past the cluster's latest tag of that name, which may come
 // from a clock that is ahead. It returns labels.
-func orderTag(s *Store, r image.Ref, labels map[string]string) map[string]string {
+func (s *Store) orderTag(r image.Ref, labels map[string]string) map[string]string {
 	if s.cfg.Cluster != nil {
 		labels[taggedAtLabel] = strconv.FormatInt(max(time.Now().UnixNano(), s.cfg.Cluster.LastTaggedAt(r.Name())+1), 10)
 	}
@@ -27,7 +27,7 @@ func orderTag(s *Store, r image.Ref, labels map[string]string) map[string]string
 }
 
 // publishTags reports new tags and waits for them, so that the user's next deploy does not get the previous images.
-func publishTags(ctx context.Context, s *Store, tagged []*clusterpb.NodeImage) {
+func (s *Store) publishTags(ctx context.Context, tagged []*clusterpb.NodeImage) {
 	if s.cfg.Cluster != nil {
 		s.changed.Notify()
 		s.cfg.Cluster.AwaitTags(ctx, tagged)

@@ -19,7 +19,7 @@ func (c skewedCluster) LastTaggedAt(string) int64 { return time.Now().Add(c.skew
 func TestNewTagIsLaterDespiteClockSkew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for skew, want := range map[time.Duration]time.Duration{-time.Hour: 0, time.Hour: time.Hour + 1} {
-			labels := orderTag(New(Config{Cluster: skewedCluster{skew: skew}}), image.Ref{}, loadedNow())
+			labels := New(Config{Cluster: skewedCluster{skew: skew}}).orderTag(image.Ref{}, loadedNow())
 			if got := labels[taggedAtLabel]; got != strconv.FormatInt(time.Now().Add(want).UnixNano(), 10) {
 				t.Errorf("with a skew of %v, the timestamp is %s, want %v from now", skew, got, want)
 			}

@@ -63,7 +63,7 @@ func Create(ctx context.Context, s *Store, name string, d Definition) (digest.Di
 	if err != nil {
 		return "", fmt.Errorf("create image: %w", err)
 	}
-	if _, err := unpackVariant(ctx, s, images.Image{Name: danglingPrefix + target.Digest.String(), Target: target}, variant{desc: target}); err != nil {
+	if _, err := s.unpackVariant(ctx, images.Image{Name: danglingPrefix + target.Digest.String(), Target: target}, variant{desc: target}); err != nil {
 		return "", err
 	}
 	defer s.changed.Notify()

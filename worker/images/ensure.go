@@ -40,11 +40,11 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 		// Only a stored image needs a refresh, because fetch pulls any other image from the registry anyway.
 		stored := err == nil || source.hasImage(r)
 		if stored && source.Pull == clusterpb.ContainerSpec_PULL_ALWAYS && !r.IsPinned() && !source.Loaded && record.Labels[loadedLabel] == "" {
-			if fresh, ok := refresh(ctx, s, r, auth, progress); ok {
+			if fresh, ok := s.refresh(ctx, r, auth, progress); ok {
 				return s.prepare(ctx, fresh)
 			}
 		}
-		if errdefs.IsNotFound(err) || err == nil && omitsThisPlatform(ctx, s.cfg.Client.ContentStore(), record.Target) && listsThisPlatform(ctx, s, record) {
+		if errdefs.IsNotFound(err) || err == nil && omitsThisPlatform(ctx, s.cfg.Client.ContentStore(), record.Target) && s.listsThisPlatform(ctx, record) {
 			record, err = s.fetch(ctx, r, source, auth, progress)
 		}
 		if err != nil {
@@ -56,7 +56,7 @@ func (s *Store) Ensure(ctx context.Context, name string, source Source, auth str
 
 // refresh pulls the image that a tag currently refers to. If that fails, the caller uses a stored copy, so that a
 // registry outage does not keep tasks from starting.
-func refresh(ctx context.Context, s *Store, r image.Ref, auth string, progress func(Progress)) (record images.Image, ok bool) {
+func (s *Store) refresh(ctx context.Context, r image.Ref, auth string, progress func(Progress)) (record images.Image, ok bool) {
 	record, err := s.fromRegistry(ctx, r, platforms.DefaultSpec(), auth, progress)
 	if err == nil {
 		record, err = s.records().adopt(ctx, r, record.Target, false)
@@ -71,7 +71,7 @@ func refresh(ctx context.Context, s *Store, r image.Ref, auth string, progress f
 
 // listsThisPlatform reports whether an image has a variant for this node's platform, even if the node does not store
 // that variant. A user may have pulled only another platform.
-func listsThisPlatform(ctx context.Context, s *Store, record images.Image) bool {
+func (s *Store) listsThisPlatform(ctx context.Context, record images.Image) bool {
 	list, _ := images.Platforms(ctx, s.cfg.Client.ContentStore(), record.Target)
 	return slices.ContainsFunc(list, platforms.Default().Match)
 }
@@ -102,7 +102,7 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 			_, err = selectVariant(ctx, s.cfg.Client.ContentStore(), record, platform)
 		}
 		if err == nil {
-			_, err = s.records().bind(ctx, r, record.Target, orderTag(s, r, taggedNow()))
+			_, err = s.records().bind(ctx, r, record.Target, s.orderTag(r, taggedNow()))
 		} else if record.CreatedAt.After(started) { // do not keep an unusable image
 			err = errors.Join(err, s.records().drop(context.WithoutCancel(ctx), nil, record))
 		}
@@ -116,7 +116,7 @@ func PullPlatform(ctx context.Context, s *Store, name, platform, auth string, pr
 	if err != nil {
 		return nil, fmt.Errorf("image %q: %w", name, err)
 	}
-	emit(ctx, s, "pull", record)
+	s.emit(ctx, "pull", record)
 	return s.nodeImage(ctx, record), nil
 }
 

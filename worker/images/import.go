@@ -63,7 +63,7 @@ func Import(ctx context.Context, s *Store, o *controlpb.ImportOptions, r io.Read
 	d.Config.History = []ocispec.History{{Created: &now, Comment: cmp.Or(o.GetMessage(), "Imported from "+source)}}
 	id, err := Create(ctx, s, o.GetName(), d)
 	if err == nil {
-		emit(ctx, s, "import", archiveEntry{ref, ocispec.Descriptor{Digest: id}}.record())
+		s.emit(ctx, "import", archiveEntry{ref, ocispec.Descriptor{Digest: id}}.record())
 	}
 	return id, err
 }

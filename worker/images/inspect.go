@@ -109,7 +109,7 @@ func Lookup(ctx context.Context, s *Store, name string) (Stored, error) {
 	record, err := s.records().find(ctx, r)
 	img := s.cachedImage(r)
 	if err == nil && img == nil {
-		img, err = describeAny(ctx, s, record)
+		img, err = s.describeAny(ctx, record)
 	}
 	if err != nil {
 		return Stored{}, fmt.Errorf("image %q: %w", name, err)

@@ -57,7 +57,7 @@ func (s *Store) List(ctx context.Context) (records []images.Image, view func(ima
 	records = withoutDuplicates(withoutFormerRepositories(records))
 	slices.SortFunc(records, func(a, b images.Image) int { return cmp.Compare(a.Name, b.Name) })
 	return records, func(record images.Image) *controlpb.LocalImage {
-		return describeRecord(ctx, s, record, len(used[record.Target.Digest]))
+		return s.describeRecord(ctx, record, len(used[record.Target.Digest]))
 	}, nil
 }
 
@@ -73,19 +73,19 @@ func withoutFormerRepositories(records []images.Image) []images.Image {
 
 // describeRecord describes an image record for users. The parameter "used" is the number of containers that use the
 // image. Unreadable fields are shown as unknown, so that one broken image does not fail the list.
-func describeRecord(ctx context.Context, s *Store, record images.Image, used int) *controlpb.LocalImage {
+func (s *Store) describeRecord(ctx context.Context, record images.Image, used int) *controlpb.LocalImage {
 	local := &controlpb.LocalImage{
 		Name:       publicName(record),
 		Digest:     record.Target.Digest.String(),
 		SizeBytes:  s.size(ctx, record),
 		UsedBy:     uint32(used),
-		LayerBytes: declarationOf(ctx, s, record).layerBytes,
+		LayerBytes: s.declarationOf(ctx, record).layerBytes,
 		Target:     describeTarget(record.Target),
 	}
 	if at, err := strconv.ParseInt(record.Labels[taggedAtLabel], 10, 64); err == nil && isTag(record) {
 		local.TaggedAt = timestamppb.New(time.Unix(0, at))
 	}
-	if img, err := describeAny(ctx, s, record); err == nil {
+	if img, err := s.describeAny(ctx, record); err == nil {
 		local.Labels = limitLabels(img.Config.Labels)
 		if !img.CreatedAt.IsZero() {
 			local.CreatedAt = timestamppb.New(img.CreatedAt)
@@ -100,7 +100,7 @@ func describeRecord(ctx context.Context, s *Store, record images.Image, used int
 }
 
 // describeAny reads the config for this node's platform, or else for another stored platform.
-func describeAny(ctx context.Context, s *Store, record images.Image) (*Image, error) {
+func (s *Store) describeAny(ctx context.Context, record images.Image) (*Image, error) {
 	img, err := describe(ctx, client.NewImage(s.cfg.Client, record))
 	if err == nil {
 		return img, nil
@@ -133,7 +133,7 @@ func limitLabels(labels map[string]string) map[string]string {
 // nodeImage describes an image record as it is reported to managers.
 func (s *Store) nodeImage(ctx context.Context, record images.Image) *clusterpb.NodeImage {
 	taggedAt, _ := strconv.ParseInt(record.Labels[taggedAtLabel], 10, 64)
-	declared := declarationOf(ctx, s, record)
+	declared := s.declarationOf(ctx, record)
 	return &clusterpb.NodeImage{
 		Name:      record.Name,
 		Digest:    record.Target.Digest.String(),
@@ -154,7 +154,7 @@ type declaration struct {
 }
 
 // declarationOf omits the details that it cannot read.
-func declarationOf(ctx context.Context, s *Store, record images.Image) declaration {
+func (s *Store) declarationOf(ctx context.Context, record images.Image) declaration {
 	s.mu.Lock()
 	d, ok := s.declarations[record.Target.Digest]
 	s.mu.Unlock()

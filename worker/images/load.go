@@ -38,12 +38,12 @@ func LoadPlatforms(ctx context.Context, s *Store, r io.Reader, wanted []string, 
 	defer func() { _ = done(context.WithoutCancel(ctx)) }()
 
 	counted := &countingReader{r: r, progress: progress}
-	list, err := receiveArchive(ctx, s, counted)
+	list, err := s.receiveArchive(ctx, counted)
 	if err != nil {
 		return nil, err
 	}
 	progress(Progress{Stage: "unpacking", Done: counted.n})
-	list, skipped, err := unpackAll(ctx, s, list, wanted)
+	list, skipped, err := s.unpackAll(ctx, list, wanted)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func LoadPlatforms(ctx context.Context, s *Store, r io.Reader, wanted []string, 
 }
 
 // receiveArchive stores the content of an archive, and returns its images if the caller may write them.
-func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry, error) {
+func (s *Store) receiveArchive(ctx context.Context, r io.Reader) ([]archiveEntry, error) {
 	plain, err := openArchive(r)
 	if err != nil {
 		return nil, archiveReadError(ctx, err)
@@ -70,7 +70,7 @@ func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry,
 	if err != nil {
 		return nil, err
 	}
-	tar := thintar.Expand(plain, blobOpener(ctx, s))
+	tar := thintar.Expand(plain, s.blobOpener(ctx))
 	defer func() { _ = tar.Close() }()
 	received := &receivedContent{Store: cs, blobs: make(map[digest.Digest]bool)}
 	_, restricted := accessOf(ctx)
@@ -97,13 +97,13 @@ func receiveArchive(ctx context.Context, s *Store, r io.Reader) ([]archiveEntry,
 
 // unpackAll unpacks the images for the wanted platforms, or for this node's platform if that list is empty. For each
 // other image, it returns the reason why the image was skipped.
-func unpackAll(ctx context.Context, s *Store, list []archiveEntry, wanted []string) (usable []archiveEntry, skipped []string, err error) {
+func (s *Store) unpackAll(ctx context.Context, list []archiveEntry, wanted []string) (usable []archiveEntry, skipped []string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, a := range list {
 		if err := setChildLabels(ctx, cs, a.target); err != nil {
 			return nil, nil, archiveReadError(ctx, err)
 		}
-		reason, err := unpackEntry(ctx, s, a.record(), wanted)
+		reason, err := s.unpackEntry(ctx, a.record(), wanted)
 		switch {
 		case err != nil:
 			return nil, nil, incompleteArchiveError(err)
@@ -120,12 +120,12 @@ func unpackAll(ctx context.Context, s *Store, list []archiveEntry, wanted []stri
 }
 
 // unpackEntry unpacks one image of an archive, or returns the reason to skip it.
-func unpackEntry(ctx context.Context, s *Store, record images.Image, wanted []string) (skipped string, err error) {
+func (s *Store) unpackEntry(ctx context.Context, record images.Image, wanted []string) (skipped string, err error) {
 	cs := s.cfg.Client.ContentStore()
 	for _, platform := range wanted {
 		v, err := selectVariant(ctx, cs, record, platform)
 		if err == nil {
-			_, err = unpackVariant(ctx, s, record, v)
+			_, err = s.unpackVariant(ctx, record, v)
 		} else if errdefs.IsNotFound(err) {
 			skipped = fmt.Sprintf("image %q: the archive does not contain it for %s", displayName(record), strings.Join(wanted, " or "))
 			continue
@@ -158,17 +158,17 @@ func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry)
 		if isDangling(record) {
 			record, err = s.records().keep(ctx, a.target)
 		} else {
-			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, orderTag(s, a.ref, loadedNow())))
+			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, s.orderTag(a.ref, loadedNow())))
 		}
 		if err != nil {
 			return nil, err
 		}
-		emit(ctx, s, action, record)
+		s.emit(ctx, action, record)
 		described := s.nodeImage(ctx, record)
 		described.Name = publicName(record)
 		loaded = append(loaded, described)
 	}
-	publishTags(ctx, s, loaded)
+	s.publishTags(ctx, loaded)
 	return loaded, nil
 }
 

@@ -41,21 +41,21 @@ func Push(ctx context.Context, s *Store, r *controlpb.PushImageRequest, progress
 			return nil, err
 		}
 	}
-	release, err := leaseContent(ctx, s, found)
+	release, err := s.leaseContent(ctx, found)
 	if err != nil {
 		return nil, err
 	}
 	defer release()
 	defer s.changed.Notify()
 	for _, record := range found {
-		manifest, err := push(ctx, s, record, r.GetPlatform(), login, progress)
+		manifest, err := s.push(ctx, record, r.GetPlatform(), login, progress)
 		if err != nil {
 			return nil, err
 		}
 		if err := markPushed(ctx, s.records(), record); err != nil && !errdefs.IsNotFound(err) {
 			return nil, fmt.Errorf("image %q: record the push: %w", image.Familiar(record.Name), err)
 		}
-		emit(ctx, s, "push", record)
+		s.emit(ctx, "push", record)
 		pushed = append(pushed, &clusterpb.NodeImage{Name: record.Name, Digest: manifest.Digest.String(), SizeBytes: manifest.Size})
 	}
 	return pushed, nil
@@ -88,7 +88,7 @@ func toPush(ctx context.Context, rs records, r *controlpb.PushImageRequest) ([]i
 	return []images.Image{record}, err
 }
 
-func push(ctx context.Context, s *Store, record images.Image, platform string, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
+func (s *Store) push(ctx context.Context, record images.Image, platform string, login credential.Login, progress func(Progress)) (ocispec.Descriptor, error) {
 	cs := s.cfg.Client.ContentStore()
 	manifest, parts, err := pushable(ctx, cs, record, platform)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // its digest.
 func (s *Store) fromRegistry(ctx context.Context, r image.Ref, platform ocispec.Platform, auth string, progress func(Progress)) (record images.Image, _ error) {
 	anonymous, err := logins.Try(auth, func(login credential.Login) (err error) {
-		record, err = pullAs(ctx, s, r, platform, login, progress)
+		record, err = s.pullAs(ctx, r, platform, login, progress)
 		return err
 	})
 	if anonymous {
@@ -27,7 +27,7 @@ func (s *Store) fromRegistry(ctx context.Context, r image.Ref, platform ocispec.
 	return record, err
 }
 
-func pullAs(ctx context.Context, s *Store, r image.Ref, platform ocispec.Platform, login credential.Login, progress func(Progress)) (images.Image, error) {
+func (s *Store) pullAs(ctx context.Context, r image.Ref, platform ocispec.Platform, login credential.Login, progress func(Progress)) (images.Image, error) {
 	registry := s.registries.Open(ctx, s.cfg.CertsDir, r.Registry(), login)
 	record, err := s.pull(ctx, r, platform, registry, s.cfg.RegistryStall, progress)
 	if err != nil && strings.Contains(err.Error(), "no match for platform") { // containerd has no type for this error

@@ -32,7 +32,7 @@ func (s *Store) Remove(ctx context.Context, name string, force bool, users Users
 	if err != nil {
 		return nil, err
 	}
-	return removeRecords(ctx, s, records, name, force, users)
+	return s.removeRecords(ctx, records, name, force, users)
 }
 
 // RemoveUntagged is like [Store.Remove] without force, but rejects an image that has a tag.
@@ -45,7 +45,7 @@ func RemoveUntagged(ctx context.Context, s *Store, name string, users Users) (*c
 	if i := slices.IndexFunc(records, isTag); i >= 0 {
 		return nil, fmt.Errorf("image %q: it is tagged as %s: %w", name, displayName(records[i]), errdefs.ErrFailedPrecondition)
 	}
-	return removeRecords(ctx, s, records, name, false, users)
+	return s.removeRecords(ctx, records, name, false, users)
 }
 
 // RemoveSingleTag is like [Store.Remove] without force. As Docker does, it rejects the ID of an image that has several
@@ -63,7 +63,7 @@ func RemoveSingleTag(ctx context.Context, s *Store, name string, users Users) (*
 		return nil, cmp.Or(err, removal{content: content, users: used[content], byID: true}.checkStandalone(true),
 			conflict(fmt.Sprintf("%.12s", content.Encoded()), "must be forced", "image is referenced in multiple repositories"))
 	}
-	return removeRecords(ctx, s, records, name, false, users)
+	return s.removeRecords(ctx, records, name, false, users)
 }
 
 // conflict returns Docker's error for a rejected removal.
@@ -72,7 +72,7 @@ func conflict(subject, remedy, reason string) error {
 }
 
 // removeRecords removes the records that match the given name.
-func removeRecords(ctx context.Context, s *Store, records []images.Image, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
+func (s *Store) removeRecords(ctx context.Context, records []images.Image, name string, force bool, users Users) (*controlpb.RemoveImageResponse, error) {
 	used, err := s.usedBy(ctx)
 	if err != nil {
 		return nil, err
@@ -276,13 +276,13 @@ func (s *Store) remove(ctx context.Context, r removal, resp *controlpb.RemoveIma
 		isSelected := slices.ContainsFunc(r.selected, func(other images.Image) bool { return other.Name == record.Name })
 		if isSelected && !slices.ContainsFunc(r.selected, isDangling) { // a dangling image has no visible name to report
 			resp.Untagged = append(resp.Untagged, record.Name)
-			emit(ctx, s, "untag", record)
+			s.emit(ctx, "untag", record)
 		}
 	}, list...)
 	if err != nil || kept {
 		return err
 	}
 	resp.Deleted = append(resp.Deleted, r.content.String())
-	emit(ctx, s, "delete", archiveEntry{target: r.selected[0].Target}.record())
+	s.emit(ctx, "delete", archiveEntry{target: r.selected[0].Target}.record())
 	return nil
 }

@@ -27,7 +27,7 @@ func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, erro
 	if err != nil {
 		return nil, err
 	}
-	img, err := unpackPlatform(ctx, s, found[0], platform)
+	img, err := s.unpackPlatform(ctx, found[0], platform)
 	if err != nil {
 		return nil, err
 	}
@@ -39,7 +39,7 @@ func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, erro
 }
 
 // unpackPlatform selects and unpacks a variant of an image.
-func unpackPlatform(ctx context.Context, s *Store, record images.Image, platform string) (*Image, error) {
+func (s *Store) unpackPlatform(ctx context.Context, record images.Image, platform string) (*Image, error) {
 	if platform == "" && s.cachedImage(image.Ref{Digest: record.Target.Digest}) != nil {
 		return s.prepare(ctx, record)
 	}
@@ -50,12 +50,12 @@ func unpackPlatform(ctx context.Context, s *Store, record images.Image, platform
 	if platform == "" && platforms.Default().Match(v.platform) {
 		return s.prepare(ctx, record)
 	}
-	return unpackVariant(ctx, s, record, v)
+	return s.unpackVariant(ctx, record, v)
 }
 
 // unpackVariant is like [Store.prepare], but supports any platform. It bypasses the cache, because tasks expect the
 // cache to contain only the node's platform.
-func unpackVariant(ctx context.Context, s *Store, record images.Image, v variant) (*Image, error) {
+func (s *Store) unpackVariant(ctx context.Context, record images.Image, v variant) (*Image, error) {
 	img, err := s.unpack(ctx, v.handle(s, record))
 	if err != nil {
 		return nil, fmt.Errorf("unpack image %q: %w", displayName(record), err)

@@ -48,7 +48,7 @@ func SavePlatforms(ctx context.Context, s *Store, names, wanted []string, w io.W
 			}
 		}
 	}
-	release, err := leaseContent(ctx, s, all)
+	release, err := s.leaseContent(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -75,7 +75,7 @@ func SavePlatforms(ctx context.Context, s *Store, names, wanted []string, w io.W
 		return err
 	}
 	for _, record := range all {
-		emit(ctx, s, "save", record)
+		s.emit(ctx, "save", record)
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func toSave(ctx context.Context, rs records, name string) ([]images.Image, error
 }
 
 // leaseContent keeps the content of images until release is called, even if the images are removed.
-func leaseContent(ctx context.Context, s *Store, list []images.Image) (release func(), err error) {
+func (s *Store) leaseContent(ctx context.Context, list []images.Image) (release func(), err error) {
 	ctx, done, err := s.cfg.Client.WithLease(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("lease images: %w", err)

@@ -148,7 +148,7 @@ func (s *Store) inNamespace(ctx context.Context) context.Context {
 func (s *Store) records() records { return records{s.cfg.Client.ImageService(), &s.recordLocks} }
 
 // emit reports an action on a record.
-func emit(ctx context.Context, s *Store, action string, record images.Image) {
+func (s *Store) emit(ctx context.Context, action string, record images.Image) {
 	name := image.Familiar(record.Name)
 	if isDangling(record) {
 		name = record.Target.Digest.String()
@@ -162,7 +162,7 @@ func emit(ctx context.Context, s *Store, action string, record images.Image) {
 			}
 		}
 		var labels map[string]string
-		if img, err := describeAny(ctx, s, record); err == nil {
+		if img, err := s.describeAny(ctx, record); err == nil {
 			labels = limitLabels(img.Config.Labels)
 		}
 		o.LabeledImageEvent(action, record.Target.Digest, name, labels)

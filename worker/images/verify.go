@@ -40,7 +40,7 @@ func Verify(ctx context.Context, s *Store, r *controlpb.VerifyImagesRequest, rep
 		}
 		if result.GetRepairedBlobs()+result.GetRepairedFiles() > 0 {
 			s.cfg.Log.WarnContext(ctx, "repaired a damaged image", "image", record.Name, "blobs", result.GetRepairedBlobs(), "files", result.GetRepairedFiles())
-			forgetAll(s)
+			s.forgetAll()
 		}
 		if err := report(result); err != nil {
 			return err
@@ -83,7 +83,7 @@ func Repairs(s *Store) int {
 }
 
 // forgetAll drops everything that was read from images before a repair. Any image may share the repaired data.
-func forgetAll(s *Store) {
+func (s *Store) forgetAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.repairs++

@@ -67,7 +67,7 @@ func (v *verifier) repairBlob(ctx context.Context, record images.Image, blob oci
 	}
 	for _, addr := range v.request.GetPeers() { // one at a time, because their copies may be damaged too
 		peer := &peers{fetcher: s.cfg.Fetcher, addrs: []string{addr}, stallTimeout: s.cfg.Stall / 2}
-		if s.cfg.Fetcher != nil && refetch(ctx, s, peer, record.Name, blob) == nil {
+		if s.cfg.Fetcher != nil && s.refetch(ctx, peer, record.Name, blob) == nil {
 			return nil
 		}
 	}
@@ -81,7 +81,7 @@ func (v *verifier) repairBlob(ctx context.Context, record images.Image, blob oci
 		r, _ := image.Parse(published.Name) // the store has created the name
 		_, err := logins.Try(v.loginFor(r).Header(), func(login credential.Login) error {
 			registry := s.registries.Open(ctx, s.cfg.CertsDir, r.Registry(), login)
-			if err := refetch(ctx, s, registry, digestName(published), blob); err != nil {
+			if err := s.refetch(ctx, registry, digestName(published), blob); err != nil {
 				return registry.Refusal(err)
 			}
 			return nil
@@ -106,7 +106,7 @@ func (v *verifier) loginFor(r image.Ref) credential.Login {
 }
 
 // refetch downloads a damaged blob of the named image.
-func refetch(ctx context.Context, s *Store, from remotes.Resolver, name string, blob ocispec.Descriptor) error {
+func (s *Store) refetch(ctx context.Context, from remotes.Resolver, name string, blob ocispec.Descriptor) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	guarded := &guardedResolver{Resolver: from, t: newTransfer(s.cfg.RegistryStall, stop, func(Progress) {})}

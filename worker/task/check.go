@@ -119,12 +119,12 @@ func (w *watcher) check(ctx context.Context, i int, check *clusterpb.HealthCheck
 
 // handleLiveness acts on the outcome of a liveness or startup check.
 func (w *watcher) handleLiveness(ctx context.Context, i int, probe probeEvents, h *clusterpb.HealthStatus) {
-	if hasCompleted(w, i) {
+	if w.hasCompleted(i) {
 		return
 	}
-	countProbe(w.Controller, probe.failed, i, h)
+	w.countProbe(probe.failed, i, h)
 	if h.GetState() == failing {
-		countEvent(w.Controller, probe.kill, i, "")
+		w.countEvent(probe.kill, i, "")
 	}
 	write := w.update
 	if !isNews(w.Snapshot().Status, i, h) {
@@ -164,7 +164,7 @@ func setHealth(s *clusterpb.TaskStatus, i int, h *clusterpb.HealthStatus) {
 // handleReadiness acts on the result of a readiness check. The check may fail for days, so only
 // changes are reported to managers.
 func (w *watcher) handleReadiness(i int, h *clusterpb.HealthStatus) {
-	countProbe(w.Controller, kubepod.ReadinessFailed, i, h)
+	w.countProbe(kubepod.ReadinessFailed, i, h)
 	write := w.update
 	if h.GetState() == pod.StatusAt(w.Snapshot().Status, i).GetReadiness().GetState() {
 		write = w.amend

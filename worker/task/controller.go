@@ -147,7 +147,7 @@ func New(cfg Config, a *dispatchpb.TaskAssignment, status *clusterpb.TaskStatus)
 // Order updates the task's assignment, including its desired state.
 func (c *Controller) Order(a *dispatchpb.TaskAssignment) {
 	c.mu.Lock()
-	limitStop(c, c.task, a.GetTask())
+	c.limitStop(c.task, a.GetTask())
 	c.task, c.sources = a.GetTask(), a.GetSources()
 	c.mu.Unlock()
 	if a.GetTask().GetDesired() >= lifecycle.Shutdown {
@@ -237,13 +237,13 @@ func (c *Controller) Run(ctx context.Context) {
 		case note:
 			c.report(next, nil)
 		case prepare:
-			c.advance(ctx, next, nil, prepareWithRetry(ctx, c))
+			c.advance(ctx, next, nil, c.prepareWithRetry(ctx))
 		case start:
-			edit, err := startFirstContainer(ctx, c, t)
+			edit, err := c.startFirstContainer(ctx, t)
 			c.advance(ctx, next, edit, err)
 		case watch:
-			if mustHalt(c) {
-				halt(ctx, c, t)
+			if c.mustHalt() {
+				c.halt(ctx, t)
 			} else {
 				c.watch(ctx, t)
 			}

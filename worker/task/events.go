@@ -22,7 +22,7 @@ var (
 )
 
 // countEvent records a failure of container i, if the task is a Kubernetes pod. The next report includes it.
-func countEvent(c *Controller, kind clusterpb.ContainerEvent_Kind, i int, message string) {
+func (c *Controller) countEvent(kind clusterpb.ContainerEvent_Kind, i int, message string) {
 	if !pod.IsKubernetes(c.initial) {
 		return
 	}
@@ -42,14 +42,14 @@ func countEvent(c *Controller, kind clusterpb.ContainerEvent_Kind, i int, messag
 
 // countProbe records the outcome of a check if it is a failure. Failures in the start period are left out, because the
 // node then runs the check more often than its interval.
-func countProbe(c *Controller, kind clusterpb.ContainerEvent_Kind, i int, h *clusterpb.HealthStatus) {
+func (c *Controller) countProbe(kind clusterpb.ContainerEvent_Kind, i int, h *clusterpb.HealthStatus) {
 	if h.GetFailingStreak() > 0 {
-		countEvent(c, kind, i, lastOutput(h))
+		c.countEvent(kind, i, lastOutput(h))
 	}
 }
 
 // resolvePullEvent records that container i has its image, if an earlier pull failed.
-func resolvePullEvent(c *Controller, i int) {
+func (c *Controller) resolvePullEvent(i int) {
 	if kubepod.FailsToPull(c.Snapshot().Status, i) {
 		c.amend(func(s *clusterpb.TaskStatus) { kubepod.Event(s, kubepod.PullFailed, i).Resolved = true })
 	}

@@ -95,7 +95,7 @@ func (w *watcher) handleFailure(ctx context.Context, i int, cause error) {
 }
 
 // hasCompleted reports whether container i is required to complete (see isWork) and has exited with status 0.
-func hasCompleted(w *watcher, i int) bool {
+func (w *watcher) hasCompleted(i int) bool {
 	return isWork(w.of.GetSpec(), i) && w.processes[i].gone() && succeeded(w.processes[i].cause)
 }
 

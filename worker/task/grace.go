@@ -20,7 +20,7 @@ func gracePeriod(t *clusterpb.Task, i int) time.Duration {
 }
 
 // limitStop starts the deadline for a newly requested grace period. The deadline also ends waits that began earlier.
-func limitStop(c *Controller, old, t *clusterpb.Task) {
+func (c *Controller) limitStop(old, t *clusterpb.Task) {
 	if t.GetStopGrace() != nil && !proto.Equal(old.GetStopGrace(), t.GetStopGrace()) {
 		time.AfterFunc(gracePeriod(t, 0), c.setOverdue)
 	}

@@ -15,7 +15,7 @@ import (
 
 // haltSignal returns a channel that is closed once the task must halt. It returns nil if the managers stop the task at a
 // host shutdown.
-func haltSignal(c *Controller) <-chan struct{} {
+func (c *Controller) haltSignal() <-chan struct{} {
 	now := c.Snapshot()
 	t := protocopy.Shallow(now.Task)
 	t.Status = now.Status
@@ -25,9 +25,9 @@ func haltSignal(c *Controller) <-chan struct{} {
 	return c.cfg.HostStopping
 }
 
-func mustHalt(c *Controller) bool {
+func (c *Controller) mustHalt() bool {
 	select {
-	case <-haltSignal(c):
+	case <-c.haltSignal():
 		return true
 	default:
 		return false
@@ -37,9 +37,9 @@ func mustHalt(c *Controller) bool {
 // halt stops the containers for a host shutdown, but does not end the task. It records no exit, so the next daemon
 // continues as after a power failure. If the host does not reboot after all, the stop reason keeps an exit with status 0
 // from counting as a success.
-func halt(ctx context.Context, c *Controller, t *clusterpb.Task) {
+func (c *Controller) halt(ctx context.Context, t *clusterpb.Task) {
 	c.setLeaving(true)
-	thawToStop(ctx, c)
+	c.thawToStop(ctx)
 	c.report(c.observed(), func(s *clusterpb.TaskStatus) {
 		for _, own := range s.GetContainers() {
 			if hasProcess(own) {
@@ -57,7 +57,7 @@ func halt(ctx context.Context, c *Controller, t *clusterpb.Task) {
 		var wg sync.WaitGroup
 		for _, i := range group {
 			if hasProcess(pod.StatusAt(c.Snapshot().Status, i)) {
-				wg.Go(func() { stopProcess(ctx, c, t, i) })
+				wg.Go(func() { c.stopProcess(ctx, t, i) })
 			}
 		}
 		wg.Wait()

@@ -19,7 +19,7 @@ import (
 // startUp runs the post-start hook and the startup check of container i, and then starts its other checks. The status
 // records only that the container counts as running, not that the hook has run. If the daemon restarts before the
 // container counts as running, it therefore repeats the hook. As in Kubernetes, a hook runs at least once.
-func startUp(ctx context.Context, w *watcher, i int) {
+func (w *watcher) startUp(ctx context.Context, i int) {
 	c := pod.At(w.of.GetSpec(), i)
 	if c.GetPostStart() == nil && c.GetStartup() == nil || pod.StatusAt(w.Snapshot().Status, i).GetState() == pod.Running {
 		w.startChecks(ctx, i)
@@ -30,14 +30,14 @@ func startUp(ctx context.Context, w *watcher, i int) {
 			cause := containerError{reason: "post-start hook: " + text.Clean(err.Error(), briefOutput)}
 			w.post(ctx, func() {
 				if !w.processes[i].gone() { // if the process has exited, report the exit instead
-					countEvent(w.Controller, clusterpb.ContainerEvent_KIND_POST_START_FAILED, i, cause.reason)
+					w.countEvent(clusterpb.ContainerEvent_KIND_POST_START_FAILED, i, cause.reason)
 					w.handleFailure(ctx, i, cause)
 				}
 			})
 			return
 		}
 		w.post(ctx, func() { w.processes[i].hookDone = true })
-		if awaitStartup(ctx, w, i) {
+		if w.awaitStartup(ctx, i) {
 			w.post(ctx, func() {
 				w.amend(func(s *clusterpb.TaskStatus) { setHealth(s, i, nil) })
 				w.startChecks(ctx, i)
@@ -52,7 +52,7 @@ func (w *watcher) isInHook(i int) bool {
 
 // awaitStartup repeats the startup check of container i, and reports whether it has passed. Its failures are handled
 // like failures of the liveness check: they appear in the same status field, and can fail the task.
-func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
+func (w *watcher) awaitStartup(ctx context.Context, i int) (passed bool) {
 	c := pod.At(w.of.GetSpec(), i)
 	check := spec.Startup(c)
 	if check == nil {
@@ -78,7 +78,7 @@ func awaitStartup(ctx context.Context, w *watcher, i int) (passed bool) {
 
 // preStop runs the pre-stop hook of container i, and returns the time that remains between the stop signal and the kill.
 // A failure of the hook does not affect the stop.
-func preStop(ctx context.Context, c *Controller, t *clusterpb.Task, i int) (grace time.Duration) {
+func (c *Controller) preStop(ctx context.Context, t *clusterpb.Task, i int) (grace time.Duration) {
 	container, p := pod.At(t.GetSpec(), i), c.processes[i]
 	grace = gracePeriod(t, i)
 	if container.GetPreStop() == nil || grace == 0 || p.gone() || pod.StatusAt(c.Snapshot().Status, i).GetState() == pod.Waiting {

@@ -21,7 +21,7 @@ func (w *watcher) followImages(ctx context.Context, before *clusterpb.TaskSpec) 
 		case current == delayed:
 			p.due = p.failedPreparations > 0 || c.GetImage() != pod.At(before, i).GetImage()
 		case current != live, c.GetRole() == pod.Init, now.Status.GetPaused():
-		case hasOldImage(ctx, w.Controller, i) && isRunning(ctx, w.Controller, i):
+		case w.hasOldImage(ctx, i) && w.Controller.isRunning(ctx, i):
 			w.update(func(s *clusterpb.TaskStatus) { statusOf(s, i).StopReason = kubepod.ImageChanged })
 		}
 	}
@@ -29,7 +29,7 @@ func (w *watcher) followImages(ctx context.Context, before *clusterpb.TaskSpec) 
 }
 
 // hasOldImage reports whether container i exists, and was created from another image than the assignment names.
-func hasOldImage(ctx context.Context, c *Controller, i int) (old bool) {
+func (c *Controller) hasOldImage(ctx context.Context, i int) (old bool) {
 	want := c.Snapshot().Task.GetSpec()
 	if !pod.IsKubernetes(want) || !c.cfg.canRestart() {
 		return false
@@ -43,7 +43,7 @@ func hasOldImage(ctx context.Context, c *Controller, i int) (old bool) {
 }
 
 // isRunning asks the runtime about container i, which may have finished its work while the daemon was down.
-func isRunning(ctx context.Context, c *Controller, i int) (running bool) {
+func (c *Controller) isRunning(ctx context.Context, i int) (running bool) {
 	c.retryUntilDone(ctx, "look for processes", func(ctx context.Context) error {
 		all, err := c.cfg.Executor.List(ctx)
 		running = slices.ContainsFunc(all, func(f executor.Found) bool { return f.TaskID == c.processes[i].id && f.Running })
@@ -53,15 +53,15 @@ func isRunning(ctx context.Context, c *Controller, i int) (running bool) {
 }
 
 // prepareToStart creates container i, unless Controller.prepare has done so with the current image.
-func prepareToStart(ctx context.Context, c *Controller, t *clusterpb.Task, i int) error {
-	p, old := c.processes[i], hasOldImage(ctx, c, i)
+func (c *Controller) prepareToStart(ctx context.Context, t *clusterpb.Task, i int) error {
+	p, old := c.processes[i], c.hasOldImage(ctx, i)
 	if old {
 		if err := c.cfg.Restarter.Reset(ctx, p.id); err != nil {
 			return err
 		}
 	}
 	if old || p.failedPreparations > 0 || isPreparedLate(t.GetSpec(), i) || pod.AwaitsRestart(pod.StatusAt(c.Snapshot().Status, i)) {
-		return prepareContainer(ctx, c, t, i)
+		return c.prepareContainer(ctx, t, i)
 	}
 	return nil
 }

@@ -120,13 +120,13 @@ func (w *watcher) stopFailed(ctx context.Context, i int, p *process) {
 	if isReachable(w.cfg, w.of) && w.observed() == lifecycle.Running {
 		w.awaitIdle(ctx, w.of, min(unhealthyDrainTimeout, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}
-	grace := preStop(ctx, w.Controller, w.of, i)
+	grace := w.preStop(ctx, w.of, i)
 	w.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(w.of, i), grace, w.overdue) })
 }
 
 // resetContainer discards the previous process and writable layer of container i, once for each restart. A saved start
 // time marks the reset as done. A daemon that finds the mark therefore adopts the new process instead of killing it.
-func resetContainer(ctx context.Context, c *Controller, i int) error {
+func (c *Controller) resetContainer(ctx context.Context, i int) error {
 	if own := pod.StatusAt(c.Snapshot().Status, i); !pod.AwaitsRestart(own) || own.GetStartedAt() != nil {
 		return nil
 	}
@@ -140,7 +140,7 @@ func resetContainer(ctx context.Context, c *Controller, i int) error {
 
 // recoverFromReboot makes the task start over or fail, if the node has rebooted.
 func (w *watcher) recoverFromReboot(ctx context.Context) {
-	if !hasRebooted(ctx, w.Controller) {
+	if !w.hasRebooted(ctx) {
 		return
 	}
 	status := w.Snapshot().Status
@@ -158,7 +158,7 @@ func (w *watcher) recoverFromReboot(ctx context.Context) {
 }
 
 // hasRebooted reports whether the node has rebooted since an earlier daemon started the task.
-func hasRebooted(ctx context.Context, c *Controller) (rebooted bool) {
+func (c *Controller) hasRebooted(ctx context.Context) (rebooted bool) {
 	if c.prepared || !c.cfg.canRestart() {
 		return false
 	}

@@ -57,7 +57,7 @@ func SetPaused(ctx context.Context, c *Controller, paused bool) error {
 // always see from the status that a process may need thawing.
 func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 	if !paused {
-		err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Thaw)
+		err := w.eachRunning(ctx, w.cfg.Freezer.Thaw)
 		if err == nil {
 			w.update(func(s *clusterpb.TaskStatus) { s.Paused = false })
 		}
@@ -69,7 +69,7 @@ func (w *watcher) setPaused(ctx context.Context, paused bool) error {
 		w.processes[0].waitFor(ctx, pausePropagationDelay+pacingDelay(w.cfg))
 		w.awaitIdle(ctx, w.of, min(pauseDrainTimeout, spec.DrainTimeout(pod.Main(w.of.GetSpec()))))
 	}
-	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil {
+	if err := w.eachRunning(ctx, w.cfg.Freezer.Freeze); err != nil {
 		_ = w.setPaused(ctx, false) // if this fails too, the task stays paused
 		return fmt.Errorf("freeze task %s: %w", pod.ShortName(w.of), err)
 	}
@@ -91,24 +91,24 @@ func (w *watcher) refreeze(ctx context.Context) {
 	if !w.Snapshot().Status.GetPaused() {
 		return
 	}
-	if err := eachRunning(ctx, w.Controller, w.cfg.Freezer.Freeze); err != nil && ctx.Err() == nil {
+	if err := w.eachRunning(ctx, w.cfg.Freezer.Freeze); err != nil && ctx.Err() == nil {
 		w.log.Warn("cannot freeze a paused task: it may still be running", "err", err)
 	}
 }
 
 // thawToStop thaws a paused task so that it can handle its connections and its stop signal.
-func thawToStop(ctx context.Context, c *Controller) {
+func (c *Controller) thawToStop(ctx context.Context) {
 	if !c.Snapshot().Status.GetPaused() {
 		return
 	}
-	err := retryUnavailable(ctx, forever, func(ctx context.Context) error { return eachRunning(ctx, c, c.cfg.Freezer.Thaw) })
+	err := retryUnavailable(ctx, forever, func(ctx context.Context) error { return c.eachRunning(ctx, c.cfg.Freezer.Thaw) })
 	if err != nil && ctx.Err() == nil {
 		c.log.Warn("cannot thaw a paused task: it will be killed", "err", err)
 	}
 }
 
 // eachRunning calls f for all containers that have a process, and returns the first error.
-func eachRunning(ctx context.Context, c *Controller, f func(ctx context.Context, id string) error) (err error) {
+func (c *Controller) eachRunning(ctx context.Context, f func(ctx context.Context, id string) error) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, freezeTimeout)
 	defer cancel()
 	for i, p := range c.processes {

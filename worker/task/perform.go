@@ -102,21 +102,21 @@ func (c *Controller) prepare(ctx context.Context, t *clusterpb.Task) error {
 		if isPreparedLate(t.GetSpec(), i) || pod.AwaitsRestart(pod.StatusAt(c.Snapshot().Status, i)) {
 			continue
 		}
-		err := prepareContainer(ctx, c, t, i)
+		err := c.prepareContainer(ctx, t, i)
 		if err != nil && isPullFailure(err) && retriesPreparation(c.cfg, t) {
 			failedPulls[i] = err
 		} else if err != nil {
 			return err
 		}
 	}
-	if err := postponePulls(c, t, failedPulls); err != nil {
+	if err := c.postponePulls(t, failedPulls); err != nil {
 		return err
 	}
 	c.prepared = true
 	return nil
 }
 
-func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i int) error {
+func (c *Controller) prepareContainer(ctx context.Context, t *clusterpb.Task, i int) error {
 	nodeIP := ""
 	if c.cfg.NodeIP != nil {
 		nodeIP = c.cfg.NodeIP()
@@ -133,7 +133,7 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 		// Read the files and image sources on each attempt, because the managers may have sent new ones.
 		err := c.cfg.Executor.Prepare(ctx, executor.Request{Task: narrowToPrepare(c.Snapshot(), i), Sources: c.imageSources(), NodeIP: nodeIP, Links: links}, c.progress)
 		if err != nil && isPullFailure(err) && retriesPreparation(c.cfg, t) {
-			countEvent(c, kubepod.PullFailed, i, err.Error())
+			c.countEvent(kubepod.PullFailed, i, err.Error())
 			return flatten("", err) // the caller reports the failure before it retries
 		}
 		switch {
@@ -148,7 +148,7 @@ func prepareContainer(ctx context.Context, c *Controller, t *clusterpb.Task, i i
 	if err != nil {
 		return attributeError(t.GetSpec(), i, err)
 	}
-	resolvePullEvent(c, i)
+	c.resolvePullEvent(i)
 	return nil
 }
 
@@ -196,7 +196,7 @@ func (c *Controller) reportProgress(message string) {
 
 // startFirstContainer waits until the node admits the task, and starts its first container. The edit is nil if the
 // task survives a failed start.
-func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
+func (c *Controller) startFirstContainer(ctx context.Context, t *clusterpb.Task) (edit func(*clusterpb.TaskStatus), err error) {
 	if c.cfg.Admit != nil {
 		wanted, cancel := cancelOnClose(ctx, c.unwanted)
 		defer cancel()
@@ -222,7 +222,7 @@ func startFirstContainer(ctx context.Context, c *Controller, t *clusterpb.Task) 
 // start starts the process of container i, unless the task should stop. It returns the status edit
 // to report with the new state.
 func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit func(*clusterpb.TaskStatus), err error) {
-	if err := resetContainer(ctx, c, i); err != nil {
+	if err := c.resetContainer(ctx, i); err != nil {
 		return nil, err
 	}
 	if !c.prepared {
@@ -237,7 +237,7 @@ func (c *Controller) start(ctx context.Context, t *clusterpb.Task, i int) (edit 
 	}
 	wanted, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
-	if err := prepareToStart(wanted, c, t, i); err != nil {
+	if err := c.prepareToStart(wanted, t, i); err != nil {
 		return nil, err
 	}
 	c.setDetached(false)
@@ -292,7 +292,7 @@ func (c *Controller) finish(ctx context.Context, t *clusterpb.Task, next cluster
 		return
 	}
 	if !lifecycle.Ended(c.observed()) {
-		thawToStop(ctx, c)
+		c.thawToStop(ctx)
 		c.end(ctx, t, next)
 	}
 	if ctx.Err() != nil {

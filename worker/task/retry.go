@@ -19,7 +19,7 @@ func retriesPreparation(cfg Config, t *clusterpb.Task) bool {
 
 // prepareWithRetry prepares a task that has not started. A Kubernetes pod retries a failed pull. It retries other
 // errors only if it would otherwise fail without having run, because a replacement may succeed on another node.
-func prepareWithRetry(ctx context.Context, c *Controller) error {
+func (c *Controller) prepareWithRetry(ctx context.Context) error {
 	ctx, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
 	for attempt := uint32(1); ; attempt++ {
@@ -29,7 +29,7 @@ func prepareWithRetry(ctx context.Context, c *Controller) error {
 			return err
 		}
 		select {
-		case <-time.After(reportRetry(c, err, attempt)):
+		case <-time.After(c.reportRetry(err, attempt)):
 		case <-c.ordered: // the assignment may have a new image source or login
 		case <-ctx.Done():
 			return err
@@ -39,7 +39,7 @@ func prepareWithRetry(ctx context.Context, c *Controller) error {
 
 // postponePulls leaves failed pulls to the start of their containers, so that the other containers of a Kubernetes pod
 // run in the meantime. If no container could start, it returns the error of the first one instead.
-func postponePulls(c *Controller, t *clusterpb.Task, failed map[int]error) error {
+func (c *Controller) postponePulls(t *clusterpb.Task, failed map[int]error) error {
 	first := pod.StartOrder(t.GetSpec())[0]
 	hasInitContainers := first != 0
 	if err := failed[first]; err != nil && (hasInitContainers || len(failed) == len(c.processes)) {
@@ -59,12 +59,12 @@ func (w *watcher) retriesLater(i int, err error) bool {
 	p := w.processes[i]
 	p.failedPreparations++
 	p.due = false
-	p.retryAt = time.Now().Add(reportRetry(w.Controller, err, p.failedPreparations))
+	p.retryAt = time.Now().Add(w.reportRetry(err, p.failedPreparations))
 	return true
 }
 
 // reportRetry reports a failed attempt to prepare a container, and returns the delay until the next one.
-func reportRetry(c *Controller, err error, attempt uint32) time.Duration {
+func (c *Controller) reportRetry(err error, attempt uint32) time.Duration {
 	c.report(c.observed(), func(s *clusterpb.TaskStatus) {
 		s.Message = ""
 		setError(s, err)

@@ -36,7 +36,7 @@ const (
 func (c *Controller) stop(ctx context.Context, t *clusterpb.Task, act action, next clusterpb.TaskState) {
 	c.processes[0].follow(ctx)
 	c.setLeaving(true)
-	thawToStop(ctx, c)
+	c.thawToStop(ctx)
 	if isReachable(c.cfg, t) && c.observed() == lifecycle.Running && !c.discarded() {
 		c.drain(ctx, t, act)
 	}
@@ -137,17 +137,17 @@ func (c *Controller) stopContainer(ctx context.Context, t *clusterpb.Task, i int
 	if pod.Ended(known) || ctx.Err() != nil {
 		return
 	}
-	stopProcess(ctx, c, t, i)
+	c.stopProcess(ctx, t, i)
 	if p := c.processes[i]; p.gone() && known.GetState() != pod.Waiting {
 		c.amend(func(s *clusterpb.TaskStatus) { recordExit(statusOf(s, i), pod.Stopped, p.cause) })
 	}
 }
 
 // stopProcess runs the pre-stop hook of container i, and then stops its process.
-func stopProcess(ctx context.Context, c *Controller, t *clusterpb.Task, i int) {
+func (c *Controller) stopProcess(ctx context.Context, t *clusterpb.Task, i int) {
 	p := c.processes[i]
 	p.follow(ctx)
-	grace := preStop(ctx, c, t, i)
+	grace := c.preStop(ctx, t, i)
 	c.retryUntilDone(ctx, "stop", func(ctx context.Context) error { return p.terminate(ctx, pod.Narrow(t, i), grace, c.overdue) })
 }
 

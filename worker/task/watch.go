@@ -64,7 +64,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		for i := range c.processes {
 			w.updateMonitor(ctx, watching, i)
 		}
-		if c.cause != nil || watching.Err() != nil || c.stopping() || mustHalt(c) {
+		if c.cause != nil || watching.Err() != nil || c.stopping() || c.mustHalt() {
 			return nil
 		}
 		if i, ok := nextToStart(t.GetSpec(), c.Snapshot().Status, func(i int) bool { return w.phaseOf(i) == delayed }, w.isInHook); ok {
@@ -73,7 +73,7 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 		}
 		select {
 		case <-watching.Done():
-		case <-haltSignal(c):
+		case <-c.haltSignal():
 		case handle := <-w.events:
 			handle()
 		case <-c.ordered:
@@ -121,7 +121,7 @@ func (w *watcher) updateMonitor(ctx, watching context.Context, i int) {
 		p.follow(ctx)
 		w.wg.Go(func() { w.awaitExit(during, i, p) })
 		if pod.At(w.of.GetSpec(), i).GetRole() != pod.Init && !w.Snapshot().Status.GetPaused() {
-			startUp(during, w, i)
+			w.startUp(during, i)
 		}
 	case condemned:
 		p.follow(ctx)

@@ -32,7 +32,7 @@ const (
 // AdmitTask waits until the node may start a task and no standalone container blocks it, and records the task as running.
 // It passes each new reason for the wait to the callback.
 func (r *Users) AdmitTask(ctx context.Context, t *clusterpb.Task, node template.Node, waiting func(reason string)) error {
-	u := taskUser(r.store, t, node)
+	u := r.store.taskUser(t, node)
 	if !u.hasStorage() {
 		return nil
 	}
@@ -104,7 +104,7 @@ type refusal struct {
 // if the restart policy starts the container. The call then does not wait, and returns Unavailable if it should be
 // repeated.
 func (r *Users) AdmitContainer(ctx context.Context, c *clusterpb.Task, automatic bool) error {
-	u := containerUser(r.store, c)
+	u := r.store.containerUser(c)
 	if !u.hasStorage() {
 		return nil
 	}

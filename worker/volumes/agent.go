@@ -131,7 +131,7 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 		a.wake.Notify()
 	}
 	if a.incoming == nil || !slices.Equal(a.sources, sources) {
-		err = errors.Join(err, dropUnsent(a.store))
+		err = errors.Join(err, a.store.dropUnsent())
 	}
 	a.incoming, a.sending, a.sources = incoming, sending, sources
 	return err
@@ -200,7 +200,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		incoming := a.incoming
 		a.mu.Unlock()
 		a.stopExcept(incoming)
-		if err := errors.Join(a.removeCopiesExcept(incoming), removeMoveIndexes(a.store)); err != nil {
+		if err := errors.Join(a.removeCopiesExcept(incoming), a.store.removeMoveIndexes()); err != nil {
 			a.log.WarnContext(ctx, "cannot remove leftovers of a volume move", "err", err)
 		}
 		a.mu.Lock()

@@ -75,7 +75,7 @@ func (s Server) sendPass(ctx context.Context, w io.Writer, r *nodepb.FetchVolume
 func skipSync(string) error { return nil }
 
 // removeMoveIndexes removes the indexes of the moves that are over.
-func removeMoveIndexes(s *Store) error {
+func (s *Store) removeMoveIndexes() error {
 	indexes, err := readDir(filepath.Join(s.dir, moveIndexDir))
 	for _, index := range indexes {
 		if !volume.Transferring(s.ordered(index.Name()).GetMove()) {

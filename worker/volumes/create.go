@@ -26,7 +26,7 @@ func (s *Store) ensure(v directory, want *clusterpb.VolumeSpec) (*clusterpb.Volu
 	}
 	want = creationSpec(want, order)
 	if !exists(v.specFile()) {
-		if _, err := createVolume(s, v, want, order.GetPolicy(), finish); err != nil {
+		if _, err := s.createVolume(v, want, order.GetPolicy(), finish); err != nil {
 			return nil, err
 		}
 	}
@@ -48,7 +48,7 @@ func creationSpec(want *clusterpb.VolumeSpec, order *clusterpb.Volume) *clusterp
 
 // createVolume creates an empty volume, and calls finish before the volume becomes visible. It returns false and no
 // error if a concurrent call created the volume first.
-func createVolume(s *Store, v directory, want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy, finish func(directory) error) (bool, error) {
+func (s *Store) createVolume(v directory, want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy, finish func(directory) error) (bool, error) {
 	next, err := s.draft(want, usage, func(next directory) error { return prepareClaim(next, want) }, finish)
 	if err != nil {
 		return false, err
@@ -91,7 +91,7 @@ func (s *Store) draft(want *clusterpb.VolumeSpec, usage *clusterpb.VolumePolicy,
 // not silently recreated empty. The first call after the loss fails and triggers a report to the managers.
 // Later calls fail only for writable mounts, and only while the managers list the copy as missing. The store
 // must be locked.
-func checkPresent(s *Store, name string, writable bool) error {
+func (s *Store) checkPresent(name string, writable bool) error {
 	if exists(s.named(name).specFile()) {
 		return nil
 	}

@@ -73,7 +73,7 @@ func (t *transfer) useStandby(ctx context.Context) error {
 	defer unlock()
 	_, saved := t.agent.standbys.Last(name)
 	if saved.Round == nil {
-		if phase == volume.Switching && exists(s.named(name).installedFile()) && recordedCopy(s, t.volume) == nil {
+		if phase == volume.Switching && exists(s.named(name).installedFile()) && s.recordedCopy(t.volume) == nil {
 			return syncPath(s.dir) // an earlier try activated it
 		}
 		return errors.New("its standby is gone")
@@ -119,7 +119,7 @@ func (t *transfer) retireOlderCopy() ([]swap.Rename, error) {
 	if !exists(string(s.named(name))) {
 		return nil, nil
 	}
-	if recordedCopy(s, t.volume).GetRedundant() {
+	if s.recordedCopy(t.volume).GetRedundant() {
 		return []swap.Rename{{From: string(s.named(name)), To: filepath.Join(s.dir, goneDir+rand.Text())}}, nil
 	}
 	record := &nodepb.VolumeSnapshot{Name: held.SupersededName(m.GetId()), Volume: name, CreatedAt: m.GetStartedAt()}
@@ -139,7 +139,7 @@ func (t *transfer) retireOlderCopy() ([]swap.Rename, error) {
 }
 
 // recordedCopy returns the entry of a volume's record that describes the node's copy, or nil.
-func recordedCopy(s *Store, v *clusterpb.Volume) *clusterpb.VolumeCopy {
+func (s *Store) recordedCopy(v *clusterpb.Volume) *clusterpb.VolumeCopy {
 	for _, c := range v.GetCopies() {
 		if volume.IsCopy(s.named(v.GetId()).report(), c) {
 			return c

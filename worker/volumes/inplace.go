@@ -98,7 +98,7 @@ func (s *Store) hasWriter(name string) bool {
 		}
 	}
 	tasks, _ := s.Tasks() // unreadable claims are ignored
-	return claimedBy(s, slices.DeleteFunc(tasks, func(taskID string) bool { return id.IsStandalone(taskID) || s.Users.byID[taskID] != nil }))[name]
+	return s.claimedBy(slices.DeleteFunc(tasks, func(taskID string) bool { return id.IsStandalone(taskID) || s.Users.byID[taskID] != nil }))[name]
 }
 
 // cancelReaders cancels the readers of volumes. It returns the reason why a writer must wait for them, or "". The store

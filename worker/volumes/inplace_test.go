@@ -80,7 +80,7 @@ func (r roundSink) Context() context.Context              { return r.ctx }
 func (roundSink) Send(*nodepb.FetchStandbyResponse) error { return nil }
 
 func orderStandby(s *Store, standby *clusterpb.VolumeStandby) error {
-	return errors.Join(s.Order([]*clusterpb.Volume{{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Standby: standby}}), dropUnsent(s))
+	return errors.Join(s.Order([]*clusterpb.Volume{{Id: "data", Spec: &clusterpb.VolumeSpec{Name: "data"}, Standby: standby}}), s.dropUnsent())
 }
 
 func sendRound(ctx context.Context, s *Store) error {

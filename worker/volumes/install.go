@@ -48,7 +48,7 @@ func (s *Store) target(name string) swap.Target {
 	v := s.named(name)
 	t := swap.Target{
 		Name: name, Record: s.orders[name], Exists: exists(v.specFile()) || exists(v.data()) && !isEmptyDir(v.data()),
-		Containers: s.Users.runningContainers(name), Task: claimedByTasks(s)[name],
+		Containers: s.Users.runningContainers(name), Task: s.claimedByTasks()[name],
 	}
 	if err := (Server{Store: s}).check(name, true); !errdefs.IsNotFound(err) {
 		t.Unusable = err

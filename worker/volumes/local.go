@@ -54,7 +54,7 @@ func (l Local) Ensure(ctx context.Context, want *clusterpb.VolumeSpec) (created 
 	if order != nil && len(want.GetOptions()) == 0 {
 		want = order.GetSpec()
 	}
-	if created, err = createVolume(s, s.named(name), want, order.GetPolicy(), directory.markStandalone); !created {
+	if created, err = s.createVolume(s.named(name), want, order.GetPolicy(), directory.markStandalone); !created {
 		return false, err
 	}
 	s.changed.Notify()
@@ -116,7 +116,7 @@ func (l Local) Get(name string) (*standalonepb.LocalVolume, error) {
 // List describes the volumes on the disk, ordered by name.
 func (l Local) List() (list []*standalonepb.LocalVolume, err error) {
 	stored, err := l.Store.Held()
-	claims := claimed(l.Store)
+	claims := l.Store.claimed()
 	l.Store.mu.Lock()
 	defer l.Store.mu.Unlock()
 	for _, v := range stored {
@@ -159,7 +159,7 @@ func (l Local) Leave() {
 func (l Local) describe(name string) (*standalonepb.LocalVolume, error) {
 	if spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}) == nil { // the name becomes part of a path
 		if nodeVolume := l.Store.named(name).report(); nodeVolume != nil {
-			return l.view(nodeVolume, claimed(l.Store)), nil
+			return l.view(nodeVolume, l.Store.claimed()), nil
 		}
 		if order := l.Store.orders[name]; order != nil && !order.GetRemoved() {
 			return &standalonepb.LocalVolume{Spec: order.GetSpec(), CreatedAt: order.GetCreatedAt()}, nil

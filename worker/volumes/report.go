@@ -30,7 +30,7 @@ func (s *Store) Held() (list []*clusterpb.NodeVolume, err error) {
 			list = append(list, v)
 		}
 	}
-	recordListed(s, list)
+	s.recordListed(list)
 	return list, nil
 }
 
@@ -58,7 +58,7 @@ func (v directory) report() *clusterpb.NodeVolume {
 }
 
 // recordListed records the cluster's volumes with data, for checkPresent. It also adds the stored choices.
-func recordListed(s *Store, list []*clusterpb.NodeVolume) {
+func (s *Store) recordListed(list []*clusterpb.NodeVolume) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, v := range list {
@@ -100,7 +100,7 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 		if v.GetRemoved() || slices.ContainsFunc(v.GetCopies(), recorded) && !exists(s.named(name).specFile()) {
 			delete(s.listed, name)
 		}
-		if isDueForRemoval(s, name) && !s.isClaimed(name) {
+		if s.isDueForRemoval(name) && !s.isClaimed(name) {
 			err = errors.Join(err, s.discard(s.named(name)))
 		}
 	}
@@ -113,8 +113,8 @@ func (s *Store) Order(list []*clusterpb.Volume) (err error) {
 
 // isDueForRemoval reports whether the managers have removed this copy, or else the volume unless the copy is standalone.
 // It is false while a standalone container references the volume. The store must be locked.
-func isDueForRemoval(s *Store, name string) bool {
-	removed := s.orders[name].GetRemoved() && !s.named(name).isStandalone() || recordedCopy(s, s.orders[name]).GetRemoved()
+func (s *Store) isDueForRemoval(name string) bool {
+	removed := s.orders[name].GetRemoved() && !s.named(name).isStandalone() || s.recordedCopy(s.orders[name]).GetRemoved()
 	return removed && len(s.Containers(name)) == 0
 }
 

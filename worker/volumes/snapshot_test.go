@@ -217,7 +217,7 @@ func TestMoveKeepsEmptyVolumeWithSnapshots(t *testing.T) {
 		n.Store.Users.remove(n.writer)
 		n.Store.Users.remove("reader")
 		n.must(os.Remove(filepath.Join(n.Store.named("data").data(), "f")))
-		n.must(discardEmpty(n.Store, "data"))
+		n.must(n.Store.discardEmpty("data"))
 		n.must(n.restore())
 		n.expect("11")
 	})

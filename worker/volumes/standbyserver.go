@@ -113,7 +113,7 @@ func (s StandbyServer) FetchStandby(r *nodepb.FetchStandbyRequest, stream nodepb
 }
 
 func (s StandbyServer) sendRound(r *nodepb.FetchStandbyRequest, stream nodepb.StandbyService_FetchStandbyServer, names []string, maxPause time.Duration) error {
-	defer func() { _ = dropUnsent(s.Store, names...) }() // an order may end during the round; the next order reports an error
+	defer func() { _ = s.Store.dropUnsent(names...) }() // an order may end during the round; the next order reports an error
 	unlock, err := s.Store.lock(stream.Context(), names, forRound)
 	if err != nil {
 		return err
@@ -176,7 +176,7 @@ func (s StandbyServer) origin(base *nodepb.StandbyBase, content string) (origin 
 
 // dropUnsent deletes the staging copies and indexes of the volumes that the node no longer sends to a standby. It
 // checks the given volumes and those with an index. A scheduled backup creates the staging copy again.
-func dropUnsent(s *Store, names ...string) error {
+func (s *Store) dropUnsent(names ...string) error {
 	names = append(s.staged(forStandby), names...)
 	indexes, err := readDir(s.standbyIndex(""))
 	for _, d := range indexes {

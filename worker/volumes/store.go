@@ -185,7 +185,7 @@ func (s *Store) claim(at, name string, writable, standalone bool) error {
 	if reason := volume.AwaitsRestore(s.orders[name]); reason != "" && !volume.HasData(s.named(name).report()) {
 		return fmt.Errorf("volume %s %s: %w", name, reason, errdefs.ErrFailedPrecondition)
 	}
-	if err := checkPresent(s, name, writable); err != nil {
+	if err := s.checkPresent(name, writable); err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(at, nameFile), []byte(name), 0o600); err != nil {
@@ -337,27 +337,27 @@ func (s *Store) releaseUnused(name string) {
 		_ = os.Chtimes(string(v), time.Time{}, volume.NeverWritten()) // on failure, the copy still counts as written
 		s.changed.Notify()
 	}
-	if isDueForRemoval(s, name) {
+	if s.isDueForRemoval(name) {
 		_ = s.discard(s.named(name)) // on failure, the next order retries and reports the error
 	}
 }
 
 // isClaimed reports whether any task uses the volume.
-func (s *Store) isClaimed(name string) bool { return claimed(s)[name] }
+func (s *Store) isClaimed(name string) bool { return s.claimed()[name] }
 
 // claimed returns the names of the volumes that tasks and containers use.
-func claimed(s *Store) map[string]bool {
+func (s *Store) claimed() map[string]bool {
 	tasks, _ := s.Tasks() // unreadable claims are ignored
-	return claimedBy(s, tasks)
+	return s.claimedBy(tasks)
 }
 
 // claimedByTasks is like claimed, but ignores standalone containers.
-func claimedByTasks(s *Store) map[string]bool {
+func (s *Store) claimedByTasks() map[string]bool {
 	tasks, _ := s.Tasks()
-	return claimedBy(s, slices.DeleteFunc(tasks, id.IsStandalone))
+	return s.claimedBy(slices.DeleteFunc(tasks, id.IsStandalone))
 }
 
-func claimedBy(s *Store, tasks []string) map[string]bool {
+func (s *Store) claimedBy(tasks []string) map[string]bool {
 	names := make(map[string]bool)
 	for _, taskID := range tasks {
 		mounts, _ := readDir(s.task(taskID))

@@ -134,7 +134,7 @@ func (t *transfer) work(ctx context.Context) error {
 		return t.failOver(ctx)
 	}
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()
-	if err := discardEmpty(s, name); err != nil {
+	if err := s.discardEmpty(name); err != nil {
 		return err
 	}
 	if exists(string(s.named(name))) {
@@ -174,7 +174,7 @@ func (t *transfer) receiveArchives(ctx context.Context, live bool) error {
 
 // discardEmpty removes an empty and unused standalone volume without snapshots, so that it does not block a move to this
 // node.
-func discardEmpty(s *Store, name string) error {
+func (s *Store) discardEmpty(name string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if kept, err := readDir(s.captureDir(name, forSnapshot)); err != nil || len(kept) > 0 {

@@ -78,14 +78,14 @@ func newUser(s *Store, userID, name string, containers []*clusterpb.ContainerSpe
 	return u
 }
 
-func taskUser(s *Store, t *clusterpb.Task, node template.Node) *user {
+func (s *Store) taskUser(t *clusterpb.Task, node template.Node) *user {
 	u := newUser(s, t.GetId(), pod.ShortName(t), writable.Containers(t, node))
 	u.Service, u.sharesStorage = t.GetServiceName(), writable.IsSharedWithReplacement(t, u.Writes)
 	u.global = t.GetSlotNodeId() != ""
 	return u
 }
 
-func containerUser(s *Store, c *clusterpb.Task) *user {
+func (s *Store) containerUser(c *clusterpb.Task) *user {
 	u := newUser(s, c.GetId(), c.GetServiceName(), c.GetSpec().GetContainers())
 	u.hasRun = slices.ContainsFunc(c.GetStatus().GetContainers(), func(s *clusterpb.ContainerStatus) bool { return s.GetStartedAt() != nil })
 	labels := pod.Main(c.GetSpec()).GetLabels()

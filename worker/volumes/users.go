@@ -113,7 +113,7 @@ func (r *Users) ResumeTasks(started []*clusterpb.Task, node template.Node, stopp
 	for _, t := range started {
 		r.store.anonymous.resume(t)
 		if !r.has(t.GetId()) {
-			u := taskUser(r.store, t, node)
+			u := r.store.taskUser(t, node)
 			r.store.mu.Lock()
 			r.adopt(u)
 			r.store.mu.Unlock()
@@ -132,7 +132,7 @@ func (r *Users) has(userID string) bool {
 
 // ResumeContainer records a container that an earlier daemon started, or that was renamed while it runs.
 func (r *Users) ResumeContainer(c *clusterpb.Task) {
-	u := containerUser(r.store, c)
+	u := r.store.containerUser(c)
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
 	if old := r.byID[u.id]; old != nil {

@@ -25,7 +25,7 @@ const maxNamedNodes = 5
 
 // Warnings returns the warnings about the volumes of a container that is about to be created.
 func (r *Users) Warnings(ctx context.Context, c *clusterpb.Task) []string {
-	warnings, u := append(remoteDataWarnings(ctx, r.store, c), protectionWarnings(r.store, c)...), containerUser(r.store, c)
+	warnings, u := append(r.store.remoteDataWarnings(ctx, c), r.store.protectionWarnings(c)...), r.store.containerUser(c)
 	r.store.mu.Lock()
 	defer r.store.mu.Unlock()
 	tasks := r.writingTasks(u)
@@ -39,7 +39,7 @@ func (r *Users) Warnings(ctx context.Context, c *clusterpb.Task) []string {
 
 // protectionWarnings reports the backup and standby settings of mounts whose volume exists with other labels, and the
 // copies that the container may tear.
-func protectionWarnings(s *Store, c *clusterpb.Task) (warnings []string) {
+func (s *Store) protectionWarnings(c *clusterpb.Task) (warnings []string) {
 	for _, m := range pod.Mounts(c.GetSpec()) {
 		want := m.GetVolume().GetVolume()
 		if want.GetName() == "" {
@@ -61,7 +61,7 @@ func protectionWarnings(s *Store, c *clusterpb.Task) (warnings []string) {
 
 // remoteDataWarnings names the nodes with the data that a container will not see. A container needs no manager, so a
 // failed query is only a warning too.
-func remoteDataWarnings(ctx context.Context, s *Store, c *clusterpb.Task) (warnings []string) {
+func (s *Store) remoteDataWarnings(ctx context.Context, c *clusterpb.Task) (warnings []string) {
 	var names []string
 	for _, m := range pod.Mounts(c.GetSpec()) {
 		v := m.GetVolume().GetVolume()

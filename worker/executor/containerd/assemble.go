@@ -16,7 +16,7 @@ import (
 // the node's settings to the inputs. adjust applies the caller's own settings, which must not affect CDI devices.
 func (x *Executor) assemble(ctx context.Context, in specInputs, resolved []resolvedMount, adjust func(*specs.Spec) error) (*specs.Spec, error) {
 	in.host = x.host
-	in.cgroup = nextParent(x, in.task.GetId())
+	in.cgroup = x.nextParent(in.task.GetId())
 	in.init = x.cfg.Init
 	ociSpec, err := in.spec(ctx)
 	if err != nil {

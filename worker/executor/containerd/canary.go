@@ -70,7 +70,7 @@ func (c *Canary) Trouble(context.Context) error {
 func (c *Canary) Run(ctx context.Context, x *Executor, isExplained func() bool) {
 	var id canaryID
 	test := func() error {
-		err := id.use(func(id string) error { return testStart(ctx, x, id) })
+		err := id.use(func(id string) error { return x.testStart(ctx, id) })
 		return conclusive(err, x.cfg.Init, readFile("/proc/loadavg"))
 	}
 	c.run(ctx, test, func() bool { return x.cfg.Init == "" || isExplained() })
@@ -144,7 +144,7 @@ func (c *Canary) run(ctx context.Context, test func() error, isExplained func() 
 var errCanaryHung = fmt.Errorf("its start hangs for more than %s", canaryTimeout)
 
 // testStart creates a snapshot and a pause container, starts the container, and removes both.
-func testStart(ctx context.Context, x *Executor, id string) error {
+func (x *Executor) testStart(ctx context.Context, id string) error {
 	ctx = x.inNamespace(ctx)
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
@@ -153,20 +153,20 @@ func testStart(ctx context.Context, x *Executor, id string) error {
 	}()
 	limited, cancel := context.WithTimeoutCause(ctx, canaryTimeout, errCanaryHung)
 	defer cancel()
-	if err := startCanary(limited, x, id); err != nil {
+	if err := x.startCanary(limited, id); err != nil {
 		return cmp.Or(context.Cause(limited), shortenError(toErrdefs(err)))
 	}
 	return nil
 }
 
-func startCanary(ctx context.Context, x *Executor, id string) error {
+func (x *Executor) startCanary(ctx context.Context, id string) error {
 	if err := x.deleteContainer(ctx, id); err != nil {
 		return err
 	}
 	if err := x.snapshot(ctx, id, "", nil); err != nil {
 		return err
 	}
-	if err := createPause(ctx, x, id, &clusterpb.Task{}); err != nil {
+	if err := x.createPause(ctx, id, &clusterpb.Task{}); err != nil {
 		return err
 	}
 	_, err := x.run(ctx, id)

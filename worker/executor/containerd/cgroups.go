@@ -20,29 +20,29 @@ import (
 )
 
 // nextParent returns the cgroup parent for a container's next process.
-func nextParent(x *Executor, id string) cgroup.Parent {
+func (x *Executor) nextParent(id string) cgroup.Parent {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return cgroup.Parent(cmp.Or(x.parents[id], x.cfg.CgroupParent))
 }
 
 // currentParent returns the cgroup parent of a container's existing process.
-func currentParent(x *Executor, id string) cgroup.Parent {
-	return nextParent(x, id).Locate(x.host.cgroups, id)
+func (x *Executor) currentParent(id string) cgroup.Parent {
+	return x.nextParent(id).Locate(x.host.cgroups, id)
 }
 
 // cgroup is the task's cgroup, relative to the mount of the hierarchy.
-func (x *Executor) cgroup(taskID string) string { return currentParent(x, taskID).Path(taskID) }
+func (x *Executor) cgroup(taskID string) string { return x.currentParent(taskID).Path(taskID) }
 
 // cgroupTreeOf returns the cgroup tree that contains a container's cgroup. If the container's owner chose a cgroup
 // parent, the tree excludes that parent, because muster must not change it.
-func cgroupTreeOf(x *Executor, id string) cgroup.Tree {
+func (x *Executor) cgroupTreeOf(id string) cgroup.Tree {
 	parent := cgroup.Parent(x.cfg.CgroupParent)
 	return cgroup.NewTree(x.host.cgroups, parent.Locate(x.host.cgroups, id))
 }
 
 // oomKilled reports whether a process of a container was OOM-killed, even after the container has exited.
-func oomKilled(x *Executor, id string) bool { return x.host.oomKilled(currentParent(x, id).Outer(id)) }
+func (x *Executor) oomKilled(id string) bool { return x.host.oomKilled(x.currentParent(id).Outer(id)) }
 
 // stopOf returns the stop signal and the grace period of a container.
 func stopOf(t *clusterpb.Task, img *images.Image) cgroup.Stop {
@@ -78,7 +78,7 @@ func (x *Executor) RemoveCgroups() error {
 		return nil
 	}
 	ids, err := x.host.containers(parent)
-	if all := len(ids); err != nil || len(owned(x, ids)) < all {
+	if all := len(ids); err != nil || len(x.owned(ids)) < all {
 		return err
 	}
 	roots, err := x.host.hierarchies()

@@ -39,11 +39,11 @@ func TestOOMKillOutlivesTheScope(t *testing.T) {
 		}
 	}
 	for id, want := range map[string]bool{"old": true, "new": true, "other": false} {
-		if got := oomKilled(x, id); got != want {
+		if got := x.oomKilled(id); got != want {
 			t.Errorf("%s was OOM-killed: %t", id, got)
 		}
 	}
-	if got, next := x.cgroup("old"), nextParent(x, "old"); got != "/muster/old" || next != cgroup.DefaultSlice {
+	if got, next := x.cgroup("old"), x.nextParent("old"); got != "/muster/old" || next != cgroup.DefaultSlice {
 		t.Errorf("the old container is in %s, and its next run in %s", got, next)
 	}
 }

@@ -21,9 +21,9 @@ import (
 // createProcess creates the shim, the cgroups and the process of a container. The process is paused before its first
 // instruction. The cgroup driver and the AppArmor profile come from the container's stored spec rather than the current
 // configuration, because an earlier daemon may have prepared the container.
-func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskRequest) error {
+func (x *Executor) createProcess(ctx context.Context, req *tasks.CreateTaskRequest) error {
 	id := req.GetContainerID()
-	ociSpec, err := storedSpec(ctx, x, id)
+	ociSpec, err := x.storedSpec(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -47,14 +47,14 @@ func createProcess(ctx context.Context, x *Executor, req *tasks.CreateTaskReques
 		return fmt.Errorf("build runc options: %w", err)
 	}
 	if scoped {
-		if err := cgroupTreeOf(x, id).Create(ctx, id); err != nil {
+		if err := x.cgroupTreeOf(id).Create(ctx, id); err != nil {
 			return err
 		}
 	}
 	if _, err := x.tasks().Create(ctx, req); err != nil {
 		return redactCommand(err, ociSpec)
 	}
-	if err := cgroupTreeOf(x, id).Propagate(ctx, id); err != nil {
+	if err := x.cgroupTreeOf(id).Propagate(ctx, id); err != nil {
 		x.cfg.Log.WarnContext(ctx, "the container's weights and memory reservation may have no effect", "container", id, "err", err)
 	}
 	// The daemon repeats this periodically for the same parent, and logs an error.
@@ -69,7 +69,7 @@ func (x *Executor) selectRuntime(id string, ociSpec *specs.Spec) (binary, stateD
 		return "", "", err
 	}
 	if wrapped := binary != crun; !wrapped || crun == "" {
-		return binary, runcRoot(x), nil
+		return binary, x.runcRoot(), nil
 	}
 	// crun stores a copy of the OCI spec, so its state belongs on the tmpfs of the secrets. A process that containerd
 	// lost may have left state there.

@@ -50,7 +50,7 @@ func (in containerAccess) debug(ctx context.Context, sessionID string, start *in
 			CapAdd:     []string{"SYS_PTRACE"}, // for debuggers, and for the target's files at /proc/1/root
 		}},
 	}}}
-	return startSession(ctx, in.x, session.Config{
+	return in.x.startSession(ctx, session.Config{
 		Ref: in.ref(id, ""), Dir: execDir(in.x.cfg.RunDir, id), TTY: cmd.GetTty(), Stdin: start.GetStdin(),
 		Create: d.create, Delete: func(ctx context.Context) error { return in.x.Release(ctx, id) },
 	})
@@ -101,7 +101,7 @@ func (d debugContainer) create(ctx context.Context, io session.Stdio) error {
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
 	}
-	return toErrdefs(createProcess(ctx, x, &tasks.CreateTaskRequest{
+	return toErrdefs(x.createProcess(ctx, &tasks.CreateTaskRequest{
 		ContainerID: id, Rootfs: mount.ToProto(layers),
 		Terminal: pod.Main(d.task.GetSpec()).GetTty(), Stdin: io.Stdin, Stdout: io.Stdout, Stderr: io.Stderr,
 	}))
@@ -116,7 +116,7 @@ func (d debugContainer) spec(ctx context.Context) (typeurl.Any, error) {
 	files := slices.DeleteFunc(slices.Clone(target.Mounts), func(m specs.Mount) bool {
 		return !slices.Contains([]string{hostnameFile, hostsFile, resolvFile}, m.Destination)
 	})
-	s, err := specInputs{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: nextParent(d.x, id), files: files}.spec(ctx)
+	s, err := specInputs{task: d.task, image: d.image, host: d.x.host, user: user, cgroup: d.x.nextParent(id), files: files}.spec(ctx)
 	if err != nil {
 		return nil, err
 	}

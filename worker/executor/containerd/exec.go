@@ -37,7 +37,7 @@ func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int3
 	if err != nil {
 		return -1, "", err
 	}
-	return awaitCheck(ctx, x, taskID, spec, &boundedBuffer{tail: scratch.IsTask(taskID)}) // a backup test reports the last output
+	return x.awaitCheck(ctx, taskID, spec, &boundedBuffer{tail: scratch.IsTask(taskID)}) // a backup test reports the last output
 }
 
 // RunHook implements executor.HookRunner.
@@ -49,13 +49,13 @@ func (x *Executor) RunHook(ctx context.Context, taskID string, c *clusterpb.Hook
 	if err != nil {
 		return -1, "", err
 	}
-	return awaitCheck(ctx, x, taskID, spec, &boundedBuffer{})
+	return x.awaitCheck(ctx, taskID, spec, &boundedBuffer{})
 }
 
 // awaitCheck calls runCheck, and returns at most endTimeout after ctx is done.
-func awaitCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process, out *boundedBuffer) (int32, string, error) {
+func (x *Executor) awaitCheck(ctx context.Context, taskID string, spec *specs.Process, out *boundedBuffer) (int32, string, error) {
 	done := make(chan outcome, 1)
-	go func() { done <- runCheck(ctx, x, taskID, spec, out) }()
+	go func() { done <- x.runCheck(ctx, taskID, spec, out) }()
 	select {
 	case o := <-done:
 		return o.code, o.output, o.err
@@ -79,7 +79,7 @@ type outcome struct {
 func failed(err error) outcome { return outcome{code: -1, err: err} }
 
 // runCheck runs the process until it exits or ctx is done, then deletes it.
-func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Process, out *boundedBuffer) outcome {
+func (x *Executor) runCheck(ctx context.Context, taskID string, spec *specs.Process, out *boundedBuffer) outcome {
 	c, err := x.cfg.Client.LoadContainer(ctx, taskID)
 	if err != nil {
 		return failed(fmt.Errorf("find the container: %w", err))
@@ -93,14 +93,14 @@ func runCheck(ctx context.Context, x *Executor, taskID string, spec *specs.Proce
 	p, err := task.Exec(detached, id.New(), spec,
 		cio.NewCreator(cio.WithStreams(nil, out, out), cio.WithFIFODir(execDir(x.cfg.RunDir, taskID))))
 	if err != nil {
-		return failed(fmt.Errorf("create process: %w", startError(x, err)))
+		return failed(fmt.Errorf("create process: %w", x.startError(err)))
 	}
 	code, err := startAndWait(ctx, x.cfg.Gate, taskID, p)
 	trimRuntimeLog(taskID, task.Pid())
 	if err == nil {
 		awaitOutput(ctx, p)
 	} else if ctx.Err() == nil {
-		err = startError(x, err)
+		err = x.startError(err)
 	}
 	if ctx.Err() != nil {
 		killGroup(ctx, x.tasks(), taskID, p.ID())
@@ -125,7 +125,7 @@ func detachedContext(ctx context.Context) (context.Context, context.CancelFunc) 
 }
 
 // storedSpec returns the OCI spec that a container was created with.
-func storedSpec(ctx context.Context, x *Executor, taskID string) (*specs.Spec, error) {
+func (x *Executor) storedSpec(ctx context.Context, taskID string) (*specs.Spec, error) {
 	c, err := x.containers().Get(ctx, taskID)
 	if err != nil {
 		return nil, fmt.Errorf("find the container: %w", err)
@@ -139,7 +139,7 @@ func storedSpec(ctx context.Context, x *Executor, taskID string) (*specs.Spec, e
 
 // execSpec returns the task's process spec with its arguments replaced by argv.
 func (x *Executor) execSpec(ctx context.Context, taskID string, argv []string) (*specs.Process, error) {
-	spec, err := storedSpec(ctx, x, taskID)
+	spec, err := x.storedSpec(ctx, taskID)
 	if err != nil {
 		return nil, err
 	}

@@ -221,7 +221,7 @@ func (x *Executor) taskDir(taskID string) string {
 
 // owned filters ids, and keeps only the containers of this executor's kind: tasks or standalone containers. See
 // Config.Standalone.
-func owned(x *Executor, ids []string) []string {
+func (x *Executor) owned(ids []string) []string {
 	return slices.DeleteFunc(ids, func(s string) bool { return id.IsStandalone(pod.TaskID(s)) != x.cfg.Standalone })
 }
 

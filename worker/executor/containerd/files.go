@@ -30,7 +30,7 @@ func (x *Executor) writeFiles(t *clusterpb.Task) ([]specs.Mount, error) {
 	if err != nil {
 		return nil, err
 	}
-	termination, err := createTerminationLog(x, t)
+	termination, err := x.createTerminationLog(t)
 	return append(etc, termination...), err
 }
 

@@ -70,7 +70,7 @@ func (f freezable) describe(ctx context.Context, record containers.Container) (f
 	if err != nil && !errdefs.IsNotFound(err) {
 		return c, err
 	}
-	c.Running = running(p) || p == nil && orphanPid(f.x, id) != 0
+	c.Running = running(p) || p == nil && f.x.orphanPid(id) != 0
 	if c.Settings, err = snapshothook.Parse(record.Labels); strings.Contains(id, debugInfix) {
 		c.Settings, err = snapshothook.Settings{Freeze: true}, nil // the hooks of its image are not meant for a shell
 	}
@@ -80,12 +80,12 @@ func (f freezable) describe(ctx context.Context, record containers.Container) (f
 // Exec implements freeze.Runtime. It keeps the end of the output, where a verbose dump reports its error.
 func (f freezable) Exec(ctx context.Context, id string, argv []string) (int32, string, error) {
 	ctx = f.x.inNamespace(ctx)
-	endStaleExecs(ctx, f.x, id) // a pre hook of the previous daemon must not outlast its post hook
+	f.x.endStaleExecs(ctx, id) // a pre hook of the previous daemon must not outlast its post hook
 	spec, err := f.x.execSpec(ctx, id, argv)
 	if err != nil {
 		return -1, "", err
 	}
-	return awaitCheck(ctx, f.x, id, spec, &boundedBuffer{tail: true})
+	return f.x.awaitCheck(ctx, id, spec, &boundedBuffer{tail: true})
 }
 
 // gatedTasks delays the calls that would add a process to a frozen workload, thaw it, or fail because it is frozen.

@@ -43,7 +43,7 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 	check := &clusterpb.HealthCheck{}
 	kept := c.Extensions[checkExtension]
 	if kept == nil {
-		return checkFromImage(ctx, x, t)
+		return x.checkFromImage(ctx, t)
 	}
 	if err := proto.Unmarshal(kept.GetValue(), check); err != nil {
 		return nil, fmt.Errorf("read the health check of container %s: %w", t.GetId(), err)
@@ -56,7 +56,7 @@ func (x *Executor) HealthCheck(ctx context.Context, t *clusterpb.Task) (*cluster
 
 // checkFromImage derives the check for a container created by release c45c217, which did not store health checks. If
 // the image is missing, only the spec's check applies, so that the task keeps running.
-func checkFromImage(ctx context.Context, x *Executor, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
+func (x *Executor) checkFromImage(ctx context.Context, t *clusterpb.Task) (*clusterpb.HealthCheck, error) {
 	main := pod.Main(t.GetSpec())
 	img, err := x.cfg.Images.Ensure(ctx, pod.Image(t.GetSpec(), t.GetImages()), images.Source{}, main.GetRegistryAuth(), func(images.Progress) {})
 	if err != nil {

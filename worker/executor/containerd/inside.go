@@ -55,7 +55,7 @@ func (in containerAccess) enter(ctx context.Context, id string) (*enter.Containe
 	if err != nil {
 		return nil, err
 	}
-	spec, err := storedSpec(ctx, in.x, id)
+	spec, err := in.x.storedSpec(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -78,9 +78,9 @@ func (in containerAccess) Open(ctx context.Context, sessionID string, start *ins
 	case start.GetDebug() != nil:
 		return in.debug(ctx, sessionID, start, progress)
 	case start.GetStdin() && start.GetAttach().GetStdinOnce():
-		return session.AttachOnce(ctx, in.ref(id, ""), in.x.cfg.RunDir, inputPipe(in.x, id))
+		return session.AttachOnce(ctx, in.ref(id, ""), in.x.cfg.RunDir, in.x.inputPipe(id))
 	case start.GetStdin():
-		return session.Attach(ctx, in.ref(id, ""), in.x.cfg.RunDir, inputPipe(in.x, id))
+		return session.Attach(ctx, in.ref(id, ""), in.x.cfg.RunDir, in.x.inputPipe(id))
 	default:
 		return session.Attach(ctx, in.ref(id, ""), in.x.cfg.RunDir, "")
 	}
@@ -100,7 +100,7 @@ func (in containerAccess) exec(ctx context.Context, execID string, start *inside
 	if pid, err := in.pid(ctx, id); err == nil {
 		defer trimRuntimeLog(id, pid)
 	}
-	return startSession(ctx, in.x, session.Config{
+	return in.x.startSession(ctx, session.Config{
 		Ref: in.ref(id, execID), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
 		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // staleExecs scans this directory
 		Create: func(ctx context.Context, io session.Stdio) error {
@@ -116,12 +116,12 @@ func (in containerAccess) exec(ctx context.Context, execID string, start *inside
 	})
 }
 
-func startSession(ctx context.Context, x *Executor, cfg session.Config) (executor.Process, error) {
+func (x *Executor) startSession(ctx context.Context, cfg session.Config) (executor.Process, error) {
 	ctx, cancel := detachedContext(ctx)
 	defer cancel()
 	p, err := session.Start(ctx, cfg)
 	if err != nil {
-		return nil, startError(x, err)
+		return nil, x.startError(err)
 	}
 	return p, nil
 }
@@ -130,7 +130,7 @@ func startSession(ctx context.Context, x *Executor, cfg session.Config) (executo
 func (in containerAccess) commandSpec(ctx context.Context, id string, cmd *insidepb.Command) (*specs.Process, error) {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	spec, err := storedSpec(ctx, in.x, id)
+	spec, err := in.x.storedSpec(ctx, id)
 	if err != nil {
 		return nil, err
 	}

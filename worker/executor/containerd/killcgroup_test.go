@@ -67,15 +67,15 @@ func TestOrphansAreKilledWithCgroupV2(t *testing.T) {
 		if t.Context().Err() != nil {
 			t.Fatal("no main process")
 		}
-		main = orphanPid(x, "task")
+		main = x.orphanPid("task")
 	}
 	if name := readFile("/proc/" + strconv.Itoa(int(main)) + "/comm"); name != "sleep\n" && name != "unshare\n" {
 		t.Errorf("the main process is %q", name)
 	}
-	if orphanPid(x, "other") != 0 {
+	if x.orphanPid("other") != 0 {
 		t.Error("a task without a cgroup has a main process")
 	}
-	if err := endOrphans(x, "task"); err != nil {
+	if err := x.endOrphans("task"); err != nil {
 		t.Error(err)
 	}
 	for _, cmd := range started {

@@ -26,7 +26,7 @@ func (x *Executor) List(ctx context.Context) ([]executor.Found, error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, id := range owned(x, ids) {
+		for _, id := range x.owned(ids) {
 			found[id] = executor.Found{TaskID: id}
 		}
 	}
@@ -69,7 +69,7 @@ func (x *Executor) containerIDs(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", err)
 	}
-	return owned(x, ids), nil
+	return x.owned(ids), nil
 }
 
 func (x *Executor) networkIDs(context.Context) ([]string, error) {

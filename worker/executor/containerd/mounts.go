@@ -51,12 +51,12 @@ func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progre
 			at, err = acquire(ctx, r.Task.GetId(), n, from.Volume)
 		case *clusterpb.Mount_Image:
 			at, err = x.cfg.Volumes.Image(r.Task.GetId(), n, from.Image.GetSubpath(), func() ([]mount.Mount, error) {
-				return layers(ctx, x, r, n, from.Image, progress)
+				return x.layers(ctx, r, n, from.Image, progress)
 			})
 		case *clusterpb.Mount_Bind:
 			at, err = bindSource(from.Bind)
 		case *clusterpb.Mount_Pod:
-			at, err = podMount(ctx, x, r.Task, n, from.Pod)
+			at, err = x.podMount(ctx, r.Task, n, from.Pod)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", m.GetTarget(), err)
@@ -71,7 +71,7 @@ func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progre
 func viewKey(taskID string, n int) string { return taskID + "_mount_" + strconv.Itoa(n) }
 
 // layers returns the snapshot mounts for an image mount, pulling the image if necessary.
-func layers(ctx context.Context, x *Executor, r executor.Request, n int, m *clusterpb.ImageMount, progress func(string)) ([]mount.Mount, error) {
+func (x *Executor) layers(ctx context.Context, r executor.Request, n int, m *clusterpb.ImageMount, progress func(string)) ([]mount.Mount, error) {
 	key := viewKey(r.Task.GetId(), n)
 	found, err := x.snapshots().Mounts(ctx, key)
 	if !errdefs.IsNotFound(err) {
@@ -145,7 +145,7 @@ func rootPropagation(of string) string {
 // withImageVolumes adds an anonymous volume for each volume that the image declares, as Docker does. It
 // skips a path if the service has a mount at or above it, because that mount already stores the
 // data.
-func withImageVolumes(ctx context.Context, x *Executor, taskID string, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
+func (x *Executor) withImageVolumes(ctx context.Context, taskID string, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
 	own := list
 	for _, p := range imageref.Volumes(img.Config.Volumes) {
 		if slices.ContainsFunc(own, func(m resolvedMount) bool { return spec.Covers([]*clusterpb.Mount{m.Mount}, p) }) {
@@ -162,7 +162,7 @@ func withImageVolumes(ctx context.Context, x *Executor, taskID string, list []re
 }
 
 // trackAnonymous lets the volume store detect writes to the populated anonymous volumes.
-func trackAnonymous(x *Executor, t *clusterpb.Task, list []resolvedMount, ociSpec *specs.Spec) error {
+func (x *Executor) trackAnonymous(t *clusterpb.Task, list []resolvedMount, ociSpec *specs.Spec) error {
 	var mounts []*clusterpb.Mount
 	for _, m := range list {
 		mounts = append(mounts, m.Mount)
@@ -175,7 +175,7 @@ func trackAnonymous(x *Executor, t *clusterpb.Task, list []resolvedMount, ociSpe
 }
 
 // populateVolumes populates empty volumes with the image's content at their target paths.
-func populateVolumes(ctx context.Context, x *Executor, taskID string, list []resolvedMount) error {
+func (x *Executor) populateVolumes(ctx context.Context, taskID string, list []resolvedMount) error {
 	var empty []resolvedMount
 	for _, m := range list {
 		if m.GetVolume() == nil || m.GetVolume().GetNoCopy() {

@@ -45,7 +45,7 @@ func holdsNoData(dir string) bool {
 }
 
 // newVolume reads the label of a prepared container.
-func newVolume(ctx context.Context, x *Executor, id string) (target string, err error) {
+func (x *Executor) newVolume(ctx context.Context, id string) (target string, err error) {
 	err = withRetry(ctx, func() error {
 		record, err := x.containers().Get(ctx, id)
 		target = record.Labels[newVolumeLabel]

@@ -57,7 +57,7 @@ func (h host) directories(group string) (paths []string, err error) {
 // ignores tasks that are younger than start, which is the maximum duration of a task's start.
 func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	ids, err := x.host.containers(cgroup.Parent(x.cfg.CgroupParent))
-	if ids = owned(x, ids); err != nil || len(ids) == 0 {
+	if ids = x.owned(ids); err != nil || len(ids) == 0 {
 		return err
 	}
 	resp, err := x.tasks().List(x.inNamespace(ctx), &tasks.ListTasksRequest{})
@@ -67,7 +67,7 @@ func Lost(ctx context.Context, x *Executor, start time.Duration) error {
 	lost := make(map[string]int)
 	for _, id := range ids {
 		known := slices.ContainsFunc(resp.GetTasks(), func(p *taskpb.Process) bool { return p.GetID() == id })
-		if !known && time.Since(x.host.cgroupCreatedAt(x.cgroup(id))) >= start && orphanPid(x, id) != 0 {
+		if !known && time.Since(x.host.cgroupCreatedAt(x.cgroup(id))) >= start && x.orphanPid(id) != 0 {
 			// The list also omits a task whose shim does not respond.
 			if _, err := x.process(x.inNamespace(ctx), id); errdefs.IsNotFound(err) {
 				record, _ := x.containers().Get(x.inNamespace(ctx), id) // without it, the service has no name
@@ -98,12 +98,12 @@ func (h host) cgroupCreatedAt(group string) (at time.Time) {
 // orphanPid returns the main PID of a task that containerd lost, or 0 if the task is not running. The main
 // process is PID 1 of the task's PID namespace. If the task uses the host's or its pod's PID namespace, the main
 // process is the oldest session leader.
-func orphanPid(x *Executor, taskID string) (pid uint32) {
+func (x *Executor) orphanPid(taskID string) (pid uint32) {
 	paths, err := x.host.directories(x.cgroup(taskID))
 	if err != nil || len(paths) == 0 {
 		return 0
 	}
-	oldest, shared := uint64(math.MaxUint64), exists(sandboxOf(x, taskID).pid())
+	oldest, shared := uint64(math.MaxUint64), exists(x.sandboxOf(taskID).pid())
 	for _, dir := range cgroupTree(paths[0]) {
 		for line := range strings.Lines(readFile(filepath.Join(dir, "cgroup.procs"))) {
 			n, err := strconv.ParseUint(strings.TrimSpace(line), 10, 32)
@@ -147,8 +147,8 @@ func parseSessionAndStart(stat string) (session, start uint64) {
 
 // signalOrphan sends a signal to the main process of a task that containerd lost. It does nothing
 // if the process is not running.
-func signalOrphan(x *Executor, taskID string, sig syscall.Signal) error {
-	pid := orphanPid(x, taskID)
+func (x *Executor) signalOrphan(taskID string, sig syscall.Signal) error {
+	pid := x.orphanPid(taskID)
 	if pid == 0 {
 		return nil
 	}
@@ -161,12 +161,12 @@ func signalOrphan(x *Executor, taskID string, sig syscall.Signal) error {
 // endOrphans cleans up a task that containerd has no record of. containerd loses its state and
 // sockets if the run directory is emptied, or if it is killed while deleting the task. The shim and
 // the processes keep running. A remaining cgroup or shim socket indicates such leftovers.
-func endOrphans(x *Executor, taskID string) error {
+func (x *Executor) endOrphans(taskID string) error {
 	left, err := x.host.directories(x.cgroup(taskID))
 	if err != nil {
 		return err
 	}
-	if len(left) == 0 && !exists(shimSocket(x, taskID)) {
+	if len(left) == 0 && !exists(x.shimSocket(taskID)) {
 		return nil
 	}
 	x.cfg.Log.Warn("containerd lost a task: killing its remaining processes", "task", taskID)
@@ -179,14 +179,14 @@ func endOrphans(x *Executor, taskID string) error {
 			return fmt.Errorf("kill remaining processes of task %s: %w", taskID, err)
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(runcRoot(x), x.cfg.Namespace, taskID)); err != nil {
+	if err := os.RemoveAll(filepath.Join(x.runcRoot(), x.cfg.Namespace, taskID)); err != nil {
 		return fmt.Errorf("remove runc state of the container: %w", err)
 	}
-	return removeShimSocket(x, taskID)
+	return x.removeShimSocket(taskID)
 }
 
 // shimSocket returns the socket path of the task's shim, or "" if it is unknown.
-func shimSocket(x *Executor, taskID string) string {
+func (x *Executor) shimSocket(taskID string) string {
 	if x.cfg.ShimSocket == nil {
 		return ""
 	}
@@ -194,8 +194,8 @@ func shimSocket(x *Executor, taskID string) string {
 }
 
 // removeShimSocket removes the socket that a killed shim left behind.
-func removeShimSocket(x *Executor, taskID string) error {
-	path := shimSocket(x, taskID)
+func (x *Executor) removeShimSocket(taskID string) error {
+	path := x.shimSocket(taskID)
 	if path == "" {
 		return nil
 	}

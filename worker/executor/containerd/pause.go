@@ -28,27 +28,27 @@ const (
 )
 
 // ensurePause starts PID 1 of a pod whose containers share their processes, unless it is running.
-func ensurePause(ctx context.Context, x *Executor, t *clusterpb.Task) error {
+func (x *Executor) ensurePause(ctx context.Context, t *clusterpb.Task) error {
 	if !t.GetSpec().GetShareProcesses() {
 		return nil
 	}
-	taskID, s := pod.TaskID(t.GetId()), sandboxOf(x, t.GetId())
+	taskID, s := pod.TaskID(t.GetId()), x.sandboxOf(t.GetId())
 	if err := x.sandboxes.Lock(ctx, string(s)); err != nil {
 		return err
 	}
 	defer x.sandboxes.Unlock(string(s))
 	id := taskID + pauseSuffix
 	// Check the cgroup, because containerd may have lost track of the process.
-	if isNamespace(s.pid()) && orphanPid(x, id) != 0 {
+	if isNamespace(s.pid()) && x.orphanPid(id) != 0 {
 		return nil
 	}
-	if err := removePause(ctx, x, taskID); err != nil {
+	if err := x.removePause(ctx, taskID); err != nil {
 		return err
 	}
 	if err := s.createFile(s.pid()); err != nil { // first, because removePause checks for this file
 		return err
 	}
-	if err := createPause(ctx, x, id, t); err != nil {
+	if err := x.createPause(ctx, id, t); err != nil {
 		return err
 	}
 	started, err := x.run(ctx, id)
@@ -60,11 +60,11 @@ func ensurePause(ctx context.Context, x *Executor, t *clusterpb.Task) error {
 
 // createPause creates a confined container with an empty root. A plain child of the daemon would expose the host's
 // files to the pod, at /proc/1/root.
-func createPause(ctx context.Context, x *Executor, id string, of *clusterpb.Task) error {
+func (x *Executor) createPause(ctx context.Context, id string, of *clusterpb.Task) error {
 	if x.cfg.Init == "" {
 		return fmt.Errorf("this node has no muster-init next to its containerd or muster binary: %w", errdefs.ErrInvalidArgument)
 	}
-	users, err := userNamespace(ctx, x, of)
+	users, err := x.userNamespace(ctx, of)
 	if err != nil {
 		return err
 	}
@@ -86,12 +86,12 @@ func createPause(ctx context.Context, x *Executor, id string, of *clusterpb.Task
 		return err
 	}
 	root := &types.Mount{Type: "tmpfs", Source: "tmpfs", Options: []string{"size=64k"}}
-	return createProcess(ctx, x, &tasks.CreateTaskRequest{ContainerID: id, Rootfs: []*types.Mount{root}})
+	return x.createProcess(ctx, &tasks.CreateTaskRequest{ContainerID: id, Rootfs: []*types.Mount{root}})
 }
 
 // removePause removes the pause container, if any. The kernel then kills all processes in its PID namespace.
-func removePause(ctx context.Context, x *Executor, taskID string) error {
-	namespace := sandboxOf(x, taskID).pid()
+func (x *Executor) removePause(ctx context.Context, taskID string) error {
+	namespace := x.sandboxOf(taskID).pid()
 	if !exists(namespace) {
 		return nil
 	}

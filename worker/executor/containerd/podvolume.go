@@ -21,13 +21,13 @@ import (
 const podVolumesDir = "volumes"
 
 // podMount returns the source path of a container's mount number n, which mounts a pod volume.
-func podMount(ctx context.Context, x *Executor, t *clusterpb.Task, n int, m *clusterpb.PodMount) (string, error) {
+func (x *Executor) podMount(ctx context.Context, t *clusterpb.Task, n int, m *clusterpb.PodMount) (string, error) {
 	dir, err := podVolume(x.taskDir(pod.TaskID(t.GetId())), m.GetName())
 	if err == nil && m.GetMemory() {
 		err = mountMemory(dir, m.GetSizeBytes(), pod.IsKubernetes(t.GetSpec()))
 	}
 	if err == nil && t.GetSpec().FsGroup != nil {
-		err = shareOnce(ctx, x, t, dir)
+		err = x.shareOnce(ctx, t, dir)
 	}
 	if err != nil || m.GetSubpath() == "" {
 		return dir, err
@@ -91,7 +91,7 @@ func unmountPodVolumes(taskDir string) error {
 // shareVolumes makes a container's writable volumes accessible to the task's file system group (fsGroup). As in
 // Kubernetes, it skips data that the node does not own, such as data on a file server, but not a local
 // PersistentVolume.
-func shareVolumes(ctx context.Context, x *Executor, t *clusterpb.Task, list []resolvedMount) error {
+func (x *Executor) shareVolumes(ctx context.Context, t *clusterpb.Task, list []resolvedMount) error {
 	store := x.cfg.Volumes
 	for _, m := range list {
 		if t.GetSpec().FsGroup == nil || m.GetVolume() == nil || m.GetReadOnly() {
@@ -100,7 +100,7 @@ func shareVolumes(ctx context.Context, x *Executor, t *clusterpb.Task, list []re
 		if _, stored := volumes.Locate(store, m.GetVolume().GetVolume()); volumes.IsForeign(store, m.at) && stored.GetLabels()[kubename.LocalLabel] == "" {
 			continue
 		}
-		if err := shareOnce(ctx, x, t, m.at); err != nil {
+		if err := x.shareOnce(ctx, t, m.at); err != nil {
 			return fmt.Errorf("%s: %w", m.name(), err)
 		}
 	}
@@ -109,8 +109,8 @@ func shareVolumes(ctx context.Context, x *Executor, t *clusterpb.Task, list []re
 
 // shareOnce applies a task's fsGroup to dir once per boot. The containers may restrict the permissions afterward, and a
 // restart must not undo that.
-func shareOnce(ctx context.Context, x *Executor, t *clusterpb.Task, dir string) error {
-	marker := filepath.Join(groupMarkers(x, pod.TaskID(t.GetId())), fmt.Sprintf("%x", sha256.Sum256([]byte(dir))))
+func (x *Executor) shareOnce(ctx context.Context, t *clusterpb.Task, dir string) error {
+	marker := filepath.Join(x.groupMarkers(pod.TaskID(t.GetId())), fmt.Sprintf("%x", sha256.Sum256([]byte(dir))))
 	if exists(marker) {
 		return nil
 	}
@@ -121,6 +121,6 @@ func shareOnce(ctx context.Context, x *Executor, t *clusterpb.Task, dir string) 
 }
 
 // groupMarkers returns the directory with a task's markers for shareOnce.
-func groupMarkers(x *Executor, taskID string) string {
+func (x *Executor) groupMarkers(taskID string) string {
 	return filepath.Join(x.cfg.RunDir, "fsgroup", taskID)
 }

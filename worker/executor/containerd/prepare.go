@@ -87,7 +87,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 		err = x.create(ctx, r, node, img, mounts)
 	}
 	if errors.Is(err, syscall.ENOSPC) {
-		return markFullRunDir(x, err)
+		return x.markFullRunDir(err)
 	}
 	return err
 }
@@ -127,7 +127,7 @@ func describe(p images.Progress) string {
 // create creates the namespaces, snapshot, files and container. Each step is idempotent.
 func (x *Executor) create(ctx context.Context, r executor.Request, node template.Node, img *images.Image, mounts []resolvedMount) error {
 	t := r.Task
-	users, err := userNamespace(ctx, x, t)
+	users, err := x.userNamespace(ctx, t)
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err := cmp.Or(err, snapshot.Wait()); err != nil {
 		return err
 	}
-	if mounts, err = withImageVolumes(ctx, x, t.GetId(), mounts, img); err != nil {
+	if mounts, err = x.withImageVolumes(ctx, t.GetId(), mounts, img); err != nil {
 		return err
 	}
 	emptyMount := findNewVolume(mounts)
@@ -152,19 +152,19 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err != nil {
 		return err
 	}
-	if err := trackAnonymous(x, t, mounts, ociSpec); err != nil {
+	if err := x.trackAnonymous(t, mounts, ociSpec); err != nil {
 		return err
 	}
 	// The volumes are populated by now. They must not inherit these files' owner, which is an ID of the host.
 	if !pod.IsKubernetes(t.GetSpec()) {
-		if err := addDockerFiles(ctx, x, t.GetId(), int(cmp.Or(users, new(userns.Namespace)).Root)); err != nil {
+		if err := x.addDockerFiles(ctx, t.GetId(), int(cmp.Or(users, new(userns.Namespace)).Root)); err != nil {
 			return err
 		}
 	}
 	if err := apparmor.Ensure(ctx, ociSpec.Process.ApparmorProfile); err != nil { // a failure here rejects the task
 		return err
 	}
-	if err := withholdSecrets(x, t, img, ociSpec); err != nil {
+	if err := x.withholdSecrets(t, img, ociSpec); err != nil {
 		return err
 	}
 	check, err := encodeHealthCheck(t, img)
@@ -211,14 +211,14 @@ func (x *Executor) spec(ctx context.Context, r executor.Request, node template.N
 	if err != nil {
 		return nil, err
 	}
-	user, err := taskUser(ctx, x, t, img)
+	user, err := x.taskUser(ctx, t, img)
 	if err != nil {
 		return nil, err
 	}
-	if err := populateVolumes(ctx, x, t.GetId(), resolved); err != nil {
+	if err := x.populateVolumes(ctx, t.GetId(), resolved); err != nil {
 		return nil, err
 	}
-	if err := shareVolumes(ctx, x, t, resolved); err != nil {
+	if err := x.shareVolumes(ctx, t, resolved); err != nil {
 		return nil, err
 	}
 	mounts, err := mountsOf(resolved, x.host, x.cfg.StateDir)
@@ -246,7 +246,7 @@ func (x *Executor) spec(ctx context.Context, r executor.Request, node template.N
 	in := specInputs{task: t, image: img, user: user, netns: netns, files: slices.Concat(etc, secrets), mounts: mounts}
 	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
 		users.Apply(ociSpec, unmapped(resolved))
-		if err := joinSandbox(ctx, x, t, users, ociSpec); err != nil {
+		if err := x.joinSandbox(ctx, t, users, ociSpec); err != nil {
 			return err
 		}
 		return users.Check(ociSpec)

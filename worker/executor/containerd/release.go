@@ -36,13 +36,13 @@ func (x *Executor) Release(ctx context.Context, taskID string) error {
 	if err := x.deleteContainer(ctx, taskID); err != nil {
 		return err
 	}
-	for _, dir := range []string{x.bootMarker(taskID), groupMarkers(x, taskID)} {
+	for _, dir := range []string{x.bootMarker(taskID), x.groupMarkers(taskID)} {
 		if err := os.RemoveAll(dir); err != nil {
 			return fmt.Errorf("remove markers: %w", err)
 		}
 	}
 	if pod.TaskID(taskID) == taskID { // the main container
-		if err := removePause(ctx, x, taskID); err != nil {
+		if err := x.removePause(ctx, taskID); err != nil {
 			return err
 		}
 		if err := x.cfg.Network.Detach(ctx, taskID); err != nil {
@@ -96,13 +96,13 @@ func (x *Executor) deleteContainer(ctx context.Context, taskID string) error {
 
 // deleteTask kills the process and deletes its shim and cgroups.
 func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
-	return cgroupTreeOf(x, taskID).Remove(ctx, taskID, func() error { return deleteProcess(ctx, x, taskID) })
+	return x.cgroupTreeOf(taskID).Remove(ctx, taskID, func() error { return x.deleteProcess(ctx, taskID) })
 }
 
-func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
+func (x *Executor) deleteProcess(ctx context.Context, taskID string) error {
 	p, err := x.mayBeRunning(ctx, taskID)
 	if errdefs.IsNotFound(err) {
-		return endOrphans(x, taskID)
+		return x.endOrphans(taskID)
 	}
 	if err != nil {
 		return fmt.Errorf("look up the process: %w", err)
@@ -117,7 +117,7 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}
-	killLeftovers(ctx, x, taskID) // they would keep the output open, which blocks the delete
+	x.killLeftovers(ctx, taskID) // they would keep the output open, which blocks the delete
 	// Do not let ctx cancel the delete. containerd drops its record of a task before the shim has exited. If a daemon
 	// shutdown canceled the delete at that point, the shim would keep running untracked.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), deleteTimeout)
@@ -129,7 +129,7 @@ func deleteProcess(ctx context.Context, x *Executor, taskID string) error {
 	if err != nil && !errdefs.IsNotFound(err) {
 		return fmt.Errorf("delete process: %w", err)
 	}
-	return removeShimSocket(x, taskID)
+	return x.removeShimSocket(taskID)
 }
 
 // mayBeRunning reports whether the task's process may still be running.

@@ -57,7 +57,7 @@ func (x *Executor) Rebooted(ctx context.Context, ids []string) (bool, error) {
 	}
 	for _, id := range ids {
 		_, err := x.mayBeRunning(x.inNamespace(ctx), id)
-		if err == nil || orphanPid(x, id) != 0 {
+		if err == nil || x.orphanPid(id) != 0 {
 			x.markBoot(ctx, id)
 			return false, nil
 		}

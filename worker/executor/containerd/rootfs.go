@@ -29,7 +29,7 @@ const (
 
 // addDockerFiles adds Docker's files to a new root file system. root is the host's ID for the container's root user.
 // It writes to the overlay's upper directory, because unmounting a writable overlay would sync the entire disk.
-func addDockerFiles(ctx context.Context, x *Executor, key string, root int) error {
+func (x *Executor) addDockerFiles(ctx context.Context, key string, root int) error {
 	layers, err := x.snapshots().Mounts(ctx, key)
 	if err != nil {
 		return fmt.Errorf("find root file system: %w", err)
@@ -105,7 +105,7 @@ func etcAttributes(layers []string) (mode fs.FileMode, uid, gid int) {
 }
 
 // createWorkdir creates a standalone container's working directory, so that files can be copied there before the start.
-func createWorkdir(ctx context.Context, x *Executor, c Container) error {
+func (x *Executor) createWorkdir(ctx context.Context, c Container) error {
 	main := pod.Main(c.Task.GetSpec())
 	workdir, err := runconfig.Workdir(main, c.Image.Config.WorkingDir)
 	hidden := slices.ContainsFunc(main.GetMounts(), func(m *clusterpb.Mount) bool {

@@ -11,10 +11,10 @@ import (
 )
 
 // startError shortens the error of a process that did not start. runc cannot write its own error to a full directory.
-func startError(x *Executor, err error) error { return markFullRunDir(x, shortenError(err)) }
+func (x *Executor) startError(err error) error { return x.markFullRunDir(shortenError(err)) }
 
 // markFullRunDir adds to an error that the run directory is full, if it is.
-func markFullRunDir(x *Executor, err error) error {
+func (x *Executor) markFullRunDir(err error) error {
 	u := diskspace.MeasureRunDir(x.cfg.RunDir, x.cfg.StateDir)
 	if u.Size > 0 && u.Available <= diskspace.RunFloor || u.Inodes > 0 && u.FreeInodes <= diskspace.RunInodeFloor {
 		return fmt.Errorf("%w (%s): %w", diskspace.ErrRunDirFull, x.cfg.RunDir, err)

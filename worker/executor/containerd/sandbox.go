@@ -25,7 +25,7 @@ const defaultShmBytes = 64 << 20
 // cannot enter it, and Release unmounts its entries, even after a downgrade.
 type sandbox string
 
-func sandboxOf(x *Executor, containerID string) sandbox {
+func (x *Executor) sandboxOf(containerID string) sandbox {
 	return sandbox(filepath.Join(x.taskDir(pod.TaskID(containerID)), podVolumesDir))
 }
 
@@ -35,8 +35,8 @@ func (s sandbox) shm() string { return filepath.Join(string(s), ".shm") }
 
 // joinSandbox makes a container use its pod's namespaces and shared memory, except where it uses the host's. Call it
 // after [userns.Namespace.Apply], because older kernels cannot idmap the shared memory.
-func joinSandbox(ctx context.Context, x *Executor, t *clusterpb.Task, users *userns.Namespace, ociSpec *specs.Spec) (err error) {
-	s := sandboxOf(x, t.GetId())
+func (x *Executor) joinSandbox(ctx context.Context, t *clusterpb.Task, users *userns.Namespace, ociSpec *specs.Spec) (err error) {
+	s := x.sandboxOf(t.GetId())
 	if err := x.sandboxes.Lock(ctx, string(s)); err != nil {
 		return err
 	}

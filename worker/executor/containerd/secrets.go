@@ -25,7 +25,7 @@ func (x *Executor) RefreshFiles(ctx context.Context, r executor.Request) error {
 
 // withholdSecrets moves the arguments and variables that may derive from a secret out of the OCI spec, to the tmpfs of
 // the task's secrets.
-func withholdSecrets(x *Executor, t *clusterpb.Task, img *images.Image, ociSpec *specs.Spec) error {
+func (x *Executor) withholdSecrets(t *clusterpb.Task, img *images.Image, ociSpec *specs.Spec) error {
 	c := pod.Main(t.GetSpec())
 	confidential := func(ref *clusterpb.FileReference) bool {
 		return ref.GetEnv() && (ref.GetKind() == file.Secret || file.Resolved(t.GetFiles(), ref).GetTemplate())

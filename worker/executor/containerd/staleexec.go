@@ -37,13 +37,13 @@ func staleExecs(runDir string) (map[string][]string, error) {
 // endStaleExecs cleans up the health checks that the previous daemon left behind in a task. It runs once per task.
 // Nothing else would remove these checks: only the daemon enforces their timeout, and containerd keeps exited processes
 // until they are deleted.
-func endStaleExecs(ctx context.Context, x *Executor, taskID string) {
+func (x *Executor) endStaleExecs(ctx context.Context, taskID string) {
 	x.mu.Lock()
 	ids := x.stale[taskID]
 	delete(x.stale, taskID)
 	x.mu.Unlock()
 	for _, id := range ids {
-		if err := endStaleExec(ctx, x, taskID, id); err != nil {
+		if err := x.endStaleExec(ctx, taskID, id); err != nil {
 			x.cfg.Log.WarnContext(ctx, "cannot clean up a health check left by the previous daemon", "task", taskID, "err", err)
 		}
 	}
@@ -52,7 +52,7 @@ func endStaleExecs(ctx context.Context, x *Executor, taskID string) {
 // staleTimeout limits how long a killed check may take to exit.
 const staleTimeout = 5 * time.Second
 
-func endStaleExec(ctx context.Context, x *Executor, taskID, id string) error {
+func (x *Executor) endStaleExec(ctx context.Context, taskID, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, staleTimeout)
 	defer cancel()
 	resp, err := x.tasks().Get(ctx, &tasks.GetRequest{ContainerID: taskID, ExecID: id})

@@ -84,7 +84,7 @@ type Exit struct {
 // NewStandalone wraps an executor whose Config.Standalone is set. Call NewStandalone before a managed containerd
 // starts. If a process exited while containerd was down, containerd discards the exit status on startup.
 func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
-	return &Standalone{Freezer: containerAccess{x}, x: x, images: store, missed: missedExits(ctx, x)}
+	return &Standalone{Freezer: containerAccess{x}, x: x, images: store, missed: x.missedExits(ctx)}
 }
 
 // Image returns a local image by name, ID or ID prefix; see [images.Resolve].
@@ -103,17 +103,17 @@ func (s *Standalone) Create(ctx context.Context, c Container) error {
 	if err := s.snapshot(ctx, c); err != nil {
 		return err
 	}
-	if err := addDockerFiles(ctx, x, rootKey(id), 0); err != nil {
+	if err := x.addDockerFiles(ctx, rootKey(id), 0); err != nil {
 		return err
 	}
-	if err := createWorkdir(ctx, x, c); err != nil {
+	if err := x.createWorkdir(ctx, c); err != nil {
 		return err
 	}
 	resolved, mounts, err := s.mounts(ctx, c)
 	if err != nil {
 		return err
 	}
-	if err := populateVolumes(ctx, x, id, resolved); err != nil {
+	if err := x.populateVolumes(ctx, id, resolved); err != nil {
 		return err
 	}
 	main := pod.Main(c.Task.GetSpec())
@@ -180,7 +180,7 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	if err != nil {
 		return 0, err
 	}
-	if err := storeSpec(ctx, s, c, ociSpec); err != nil {
+	if err := s.storeSpec(ctx, c, ociSpec); err != nil {
 		return 0, fmt.Errorf("store OCI spec: %w", err)
 	}
 	release, err := x.starting.acquire(ctx)
@@ -195,14 +195,14 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 		}
 	}
 	if err != nil {
-		return 0, fmt.Errorf("create process: %w", startError(x, err))
+		return 0, fmt.Errorf("create process: %w", x.startError(err))
 	}
 	p, err := x.process(ctx, id)
 	return p.GetPid(), err
 }
 
 // storeSpec stores the spec of a run. It recreates the containerd record if an earlier release has removed it.
-func storeSpec(ctx context.Context, s *Standalone, c Container, ociSpec *specs.Spec) error {
+func (s *Standalone) storeSpec(ctx context.Context, c Container, ociSpec *specs.Spec) error {
 	raw, err := typeurl.MarshalAny(ociSpec)
 	if err != nil {
 		return err
@@ -281,7 +281,7 @@ func (s *Standalone) Remove(ctx context.Context, id string) error {
 	if err := unmountShm(s.x.taskDir(id)); err != nil {
 		return err
 	}
-	if err := os.Remove(etcLink(s.x, id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(s.x.etcLink(id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if err := s.x.Remove(ctx, id); err != nil {
@@ -297,7 +297,7 @@ func (s *Standalone) Remove(ctx context.Context, id string) error {
 // logs behind if it stops before the log driver has delivered them.
 func (s *Standalone) RemoveLogs(exists func(id string) bool) error {
 	ids, err := tasklog.Tasks(s.x.cfg.StateDir)
-	for _, id := range owned(s.x, ids) {
+	for _, id := range s.x.owned(ids) {
 		if !exists(id) {
 			err = errors.Join(err, s.x.cfg.Logs.Remove(id))
 		}
@@ -312,11 +312,11 @@ func (s *Standalone) Update(ctx context.Context, c Container) error {
 		return err
 	}
 	id := c.Task.GetId()
-	ociSpec, err := storedSpec(s.x.inNamespace(ctx), s.x, id)
+	ociSpec, err := s.x.storedSpec(s.x.inNamespace(ctx), id)
 	if err != nil {
 		return err
 	}
-	currentParent(s.x, id).KeepLimits(limits)
+	s.x.currentParent(id).KeepLimits(limits)
 	crun.AdaptLimits(ociSpec, limits)
 	raw, err := typeurl.MarshalAnyToProto(limits)
 	if err != nil {
@@ -325,7 +325,7 @@ func (s *Standalone) Update(ctx context.Context, c Container) error {
 	if _, err := s.x.tasks().Update(s.x.inNamespace(ctx), &tasks.UpdateTaskRequest{ContainerID: id, Resources: raw}); err != nil {
 		return shortenError(toErrdefs(err))
 	}
-	return cgroupTreeOf(s.x, id).Propagate(ctx, id)
+	return s.x.cgroupTreeOf(id).Propagate(ctx, id)
 }
 
 // Exec runs a health check; see [Executor.Exec].

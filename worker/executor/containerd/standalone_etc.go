@@ -27,7 +27,7 @@ const (
 
 // etcDir returns the directory of a standalone container's hostname, hosts and resolv.conf files. Programs find their
 // container's ID by searching /proc/self/mountinfo for Docker's path of these files.
-func etcDir(x *Executor, id string) string {
+func (x *Executor) etcDir(id string) string {
 	if old := x.taskDir(id); exists(filepath.Join(old, filepath.Base(hostsFile))) {
 		return old // an earlier release has started the container
 	}
@@ -35,13 +35,13 @@ func etcDir(x *Executor, id string) string {
 }
 
 // etcLink returns the path at which dockerd has a container's etcDir, relative to the root directory that it reports.
-func etcLink(x *Executor, id string) string { return filepath.Join(x.cfg.StateDir, "containers", id) }
+func (x *Executor) etcLink(id string) string { return filepath.Join(x.cfg.StateDir, "containers", id) }
 
 // linkEtcDir creates the etcLink. Its target is relative, so that it also resolves in a container that mounts the state
 // directory.
-func linkEtcDir(x *Executor, id string) error {
-	link := etcLink(x, id)
-	target, err := filepath.Rel(filepath.Dir(link), etcDir(x, id))
+func (x *Executor) linkEtcDir(id string) error {
+	link := x.etcLink(id)
+	target, err := filepath.Rel(filepath.Dir(link), x.etcDir(id))
 	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(link), 0o700)); err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func linkEtcDir(x *Executor, id string) error {
 
 // EtcDir returns the directory with the files that WriteFiles wrote for a container, or "" if there are none.
 func (s *Standalone) EtcDir(id string) string {
-	if dir := etcDir(s.x, id); exists(filepath.Join(dir, filepath.Base(hostsFile))) {
+	if dir := s.x.etcDir(id); exists(filepath.Join(dir, filepath.Base(hostsFile))) {
 		return dir
 	}
 	return ""
@@ -65,7 +65,7 @@ func (s *Standalone) WriteFiles(c Container) error { return s.writeFiles(c, fals
 // writeFiles writes a container's files in /etc. As in Docker, a start resets the hostname and hosts files, but not an
 // edited resolv.conf.
 func (s *Standalone) writeFiles(c Container, starting bool) error {
-	dir := etcDir(s.x, c.Task.GetId())
+	dir := s.x.etcDir(c.Task.GetId())
 	if err := os.MkdirAll(dir, 0o711); err != nil {
 		return fmt.Errorf("create task directory: %w", err)
 	}
@@ -79,7 +79,7 @@ func (s *Standalone) writeFiles(c Container, starting bool) error {
 		return errors.Join(err, updateEtcFile(dir, hostsFile, hosts(c.Task), mergeLines))
 	}
 	if c.Network == nil { // otherwise the container uses its peer's files
-		err = errors.Join(err, linkEtcDir(s.x, c.Task.GetId()))
+		err = errors.Join(err, s.x.linkEtcDir(c.Task.GetId()))
 	}
 	return errors.Join(err, writeEtcFile(dir, hostnameFile, runconfig.Hostname(c.Task)+"\n"),
 		updateEtcFile(dir, hostsFile, hosts(c.Task), func(_, _, next string) string { return next }))

@@ -33,9 +33,9 @@ func (s *Standalone) StoppedRoot(ctx context.Context, t *clusterpb.Task) (archiv
 	if err != nil {
 		return archive.Root{}, err
 	}
-	etc := slices.DeleteFunc(etcMounts(etcDir(s.x, t.GetId()), "rw"), func(m specs.Mount) bool { return !exists(m.Source) })
+	etc := slices.DeleteFunc(etcMounts(s.x.etcDir(t.GetId()), "rw"), func(m specs.Mount) bool { return !exists(m.Source) })
 	binds := slices.DeleteFunc(mergeMounts(etc, mounts), func(m specs.Mount) bool { return m.Type != "bind" })
-	base, err := mountSnapshot(ctx, s.x, rootKey(t.GetId()), 0)
+	base, err := s.x.mountSnapshot(ctx, rootKey(t.GetId()), 0)
 	if err != nil {
 		return archive.Root{}, err
 	}
@@ -141,7 +141,7 @@ func cloneMount(path string, recursive bool) (*os.File, error) {
 const forWalking = unix.MS_RDONLY | unix.MS_NODEV | unix.MS_NOSYMFOLLOW
 
 // mountSnapshot returns a detached mount of a snapshot.
-func mountSnapshot(ctx context.Context, x *Executor, key string, flags uintptr) (tree *os.File, err error) {
+func (x *Executor) mountSnapshot(ctx context.Context, key string, flags uintptr) (tree *os.File, err error) {
 	layers, err := x.snapshots().Mounts(ctx, key)
 	if err != nil {
 		return nil, fmt.Errorf("find root file system: %w", err)
@@ -168,7 +168,7 @@ func (*Standalone) Snapshot(id string) string { return rootKey(id) }
 
 // Export writes a container's root file system as a tar archive.
 func (s *Standalone) Export(ctx context.Context, id string, w io.Writer) error {
-	root, err := mountSnapshot(s.x.inNamespace(ctx), s.x, rootKey(id), forWalking)
+	root, err := s.x.mountSnapshot(s.x.inNamespace(ctx), rootKey(id), forWalking)
 	if err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (s *Standalone) Changes(ctx context.Context, id string, each func(kind cont
 	defer func() { _ = s.x.snapshots().Remove(context.WithoutCancel(ctx), view) }()
 	var roots []string
 	for _, key := range []string{view, rootKey(id)} {
-		root, err := mountSnapshot(ctx, s.x, key, forWalking)
+		root, err := s.x.mountSnapshot(ctx, key, forWalking)
 		if err != nil {
 			return err
 		}

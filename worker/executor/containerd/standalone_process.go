@@ -59,7 +59,7 @@ func (s *Standalone) Processes(ctx context.Context, ids []string) (map[string]Pr
 		}
 	}
 	for _, id := range ids {
-		if found[id] == 0 && orphanPid(s.x, id) != 0 {
+		if found[id] == 0 && s.x.orphanPid(id) != 0 {
 			found[id] = ProcessRunning
 		}
 	}
@@ -72,7 +72,7 @@ func (s *Standalone) Kill(ctx context.Context, id string, sig syscall.Signal) er
 }
 
 // missedExits queries the shims for the processes that have exited.
-func missedExits(ctx context.Context, x *Executor) map[string]Exit {
+func (x *Executor) missedExits(ctx context.Context) map[string]Exit {
 	ctx, cancel := context.WithTimeout(x.inNamespace(ctx), shimTimeout)
 	defer cancel()
 	entries, _ := os.ReadDir(filepath.Join(x.cfg.StateDir, "tasks")) // if this fails, the exit statuses stay unknown
@@ -81,11 +81,11 @@ func missedExits(ctx context.Context, x *Executor) map[string]Exit {
 		ids = append(ids, e.Name())
 	}
 	exits := make(map[string]Exit)
-	for _, id := range owned(x, ids) {
-		if state, err := shimState(ctx, shimSocket(x, id), id); err == nil && state.GetStatus() == taskpb.Status_STOPPED {
+	for _, id := range x.owned(ids) {
+		if state, err := shimState(ctx, x.shimSocket(id), id); err == nil && state.GetStatus() == taskpb.Status_STOPPED {
 			code := state.GetExitStatus()
 			exits[id] = Exit{
-				Exit: executor.Exit{Code: int32(code), OOMKilled: code == killed && oomKilled(x, id)},
+				Exit: executor.Exit{Code: int32(code), OOMKilled: code == killed && x.oomKilled(id)},
 				At:   state.GetExitedAt().AsTime(),
 			}
 		}
@@ -120,7 +120,7 @@ func (s *Standalone) WatchOOM(ctx context.Context, each func(id string)) error {
 			}
 			// With cgroup v1, the parent's limit sends an event to every container. Wait reports the one that is killed.
 			id := oom.GetContainerID()
-			if s.x.host.Unified || !cgroup.KilledByNode(s.x.host.cgroups, currentParent(s.x, id).Outer(id)) {
+			if s.x.host.Unified || !cgroup.KilledByNode(s.x.host.cgroups, s.x.currentParent(id).Outer(id)) {
 				each(id)
 			}
 		}

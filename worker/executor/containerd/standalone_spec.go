@@ -49,7 +49,7 @@ func (s *Standalone) spec(ctx context.Context, c Container) (_ *specs.Spec, err 
 	}
 	in := specInputs{
 		task: c.Task, image: c.Image, user: user, netns: c.Netns,
-		files: etcMounts(etcDir(x, owner), access), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
+		files: etcMounts(x.etcDir(owner), access), mounts: mounts, annotations: c.Runtime.GetAnnotations(),
 	}
 	return x.assemble(ctx, in, resolved, func(ociSpec *specs.Spec) error {
 		applyRuntime(ociSpec, c)

@@ -39,13 +39,13 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 	defer release()
 	ctx = x.inNamespace(ctx)
 	x.markBoot(ctx, t.GetId())
-	volume, err := newVolume(ctx, x, t.GetId())
+	volume, err := x.newVolume(ctx, t.GetId())
 	if err != nil {
 		return nil, err
 	}
 	err = withRetry(ctx, func() error { return x.createTask(ctx, t) })
 	if err != nil && !errdefs.IsAlreadyExists(err) {
-		return nil, fmt.Errorf("create process: %w", startError(x, err))
+		return nil, fmt.Errorf("create process: %w", x.startError(err))
 	}
 	status, err := x.run(ctx, t.GetId())
 	if err != nil {
@@ -67,10 +67,10 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) (err error
 		return err
 	}
 	// An earlier process may still be running, untracked. It must not run alongside the new process.
-	if err := endOrphans(x, t.GetId()); err != nil {
+	if err := x.endOrphans(t.GetId()); err != nil {
 		return err
 	}
-	if err := ensurePause(ctx, x, t); err != nil {
+	if err := x.ensurePause(ctx, t); err != nil {
 		return fmt.Errorf("create the pod's PID namespace: %w", err)
 	}
 	mounts, err := x.snapshots().Mounts(ctx, rootKey(t.GetId()))
@@ -78,7 +78,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) (err error
 		return fmt.Errorf("find root file system: %w", err)
 	}
 	tty := pod.Main(t.GetSpec()).GetTty()
-	stdin, err := openInput(x, t)
+	stdin, err := x.openInput(t)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) (err error
 	for _, m := range mounts {
 		req.Rootfs = append(req.Rootfs, &types.Mount{Type: m.Type, Source: m.Source, Target: m.Target, Options: m.Options})
 	}
-	if err := createProcess(ctx, x, req); err != nil {
+	if err := x.createProcess(ctx, req); err != nil {
 		return err
 	}
 	// This wait is usually short, because the logger had time to open the pipes while the process was being created.
@@ -112,24 +112,24 @@ func (x *Executor) createTask(ctx context.Context, t *clusterpb.Task) (err error
 
 // openInput creates the stdin pipe of a container whose spec keeps stdin open. The shim forwards the input
 // of attached users from this pipe. The shim holds the pipe open, so a client that leaves causes no EOF.
-func openInput(x *Executor, t *clusterpb.Task) (path string, err error) {
+func (x *Executor) openInput(t *clusterpb.Task) (path string, err error) {
 	if !pod.Main(t.GetSpec()).GetStdin() {
 		return "", nil
 	}
-	path = inputPipe(x, t.GetId())
+	path = x.inputPipe(t.GetId())
 	if err := unix.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", fmt.Errorf("create pipe %s: %w", path, err)
 	}
 	return path, nil
 }
 
-func inputPipe(x *Executor, id string) string {
+func (x *Executor) inputPipe(id string) string {
 	return filepath.Join(x.taskDir(pod.TaskID(id)), id+".stdin")
 }
 
 // runcRoot returns runc's state directory, which is in muster's run directory rather than
 // /run/containerd. crun shares it.
-func runcRoot(x *Executor) string { return filepath.Join(x.cfg.RunDir, "runc") }
+func (x *Executor) runcRoot() string { return filepath.Join(x.cfg.RunDir, "runc") }
 
 // run starts the process that createTask created, unless it was already started.
 func (x *Executor) run(ctx context.Context, taskID string) (*clusterpb.ContainerStatus, error) {
@@ -176,7 +176,7 @@ func (x *Executor) Signal(ctx context.Context, t *clusterpb.Task) error {
 	}
 	// Leave SIGKILL to runc. If the container has no PID namespace of its own, runc also kills the
 	// container's other processes.
-	if sig != syscall.SIGKILL && signalDirectly(ctx, x, t.GetId(), sig) {
+	if sig != syscall.SIGKILL && x.signalDirectly(ctx, t.GetId(), sig) {
 		return nil
 	}
 	return x.kill(ctx, t.GetId(), sig)
@@ -184,7 +184,7 @@ func (x *Executor) Signal(ctx context.Context, t *clusterpb.Task) error {
 
 // signalDirectly signals a running process through a pidfd, which avoids starting runc. It reports whether
 // the signal was sent.
-func signalDirectly(ctx context.Context, x *Executor, id string, sig syscall.Signal) bool {
+func (x *Executor) signalDirectly(ctx context.Context, id string, sig syscall.Signal) bool {
 	before, err := x.process(ctx, id)
 	if err != nil {
 		return false
@@ -209,7 +209,7 @@ func (x *Executor) kill(ctx context.Context, taskID string, sig syscall.Signal) 
 		return err
 	})
 	if errdefs.IsNotFound(err) {
-		return signalOrphan(x, taskID, sig)
+		return x.signalOrphan(taskID, sig)
 	}
 	if err != nil {
 		return fmt.Errorf("send %v: %w", sig, err)

@@ -29,8 +29,8 @@ func (s sandbox) logFallback(id string) string { return filepath.Join(string(s),
 
 // createTerminationLog creates an empty termination log that any user of the container can write, and returns its
 // mount. It returns no mount if the container has no termination log, or if its path is in a read-only host directory.
-func createTerminationLog(x *Executor, t *clusterpb.Task) ([]specs.Mount, error) {
-	want, s := pod.Main(t.GetSpec()).GetTerminationLog(), sandboxOf(x, t.GetId())
+func (x *Executor) createTerminationLog(t *clusterpb.Task) ([]specs.Mount, error) {
+	want, s := pod.Main(t.GetSpec()).GetTerminationLog(), x.sandboxOf(t.GetId())
 	if want == nil {
 		return nil, nil
 	}
@@ -54,11 +54,11 @@ func createTerminationLog(x *Executor, t *clusterpb.Task) ([]specs.Mount, error)
 }
 
 // terminationMessage returns the message of a process that has exited, or "" if it has none or it cannot be read.
-func terminationMessage(ctx context.Context, x *Executor, id string, code int32) string {
-	s := sandboxOf(x, id)
+func (x *Executor) terminationMessage(ctx context.Context, id string, code int32) string {
+	s := x.sandboxOf(id)
 	message := readTail(s.terminationLog(id), maxMessageBytes)
 	if since, err := time.Parse(time.RFC3339Nano, readFile(s.logFallback(id))); err == nil && len(message) == 0 && code != 0 {
-		message = lastOutput(ctx, x, id, since)
+		message = x.lastOutput(ctx, id, since)
 	}
 	return strings.ToValidUTF8(string(message), "")
 }
@@ -78,7 +78,7 @@ func readTail(path string, limit int64) []byte {
 	return tail[:n]
 }
 
-func lastOutput(ctx context.Context, x *Executor, id string, since time.Time) (tail []byte) {
+func (x *Executor) lastOutput(ctx context.Context, id string, since time.Time) (tail []byte) {
 	x.awaitOutput(ctx, id)
 	reader := tasklog.Reader{StateDir: x.cfg.StateDir}
 	_ = reader.Read(ctx, id, &logspb.LogOptions{Tail: maxLogMessageLines, Since: timestamppb.New(since)}, func(m *logspb.LogMessage) error {

@@ -33,7 +33,7 @@ type userKey struct {
 }
 
 // taskUser returns the user and the groups of a task's process.
-func taskUser(ctx context.Context, x *Executor, t *clusterpb.Task, img *images.Image) (specs.User, error) {
+func (x *Executor) taskUser(ctx context.Context, t *clusterpb.Task, img *images.Image) (specs.User, error) {
 	c := pod.Main(t.GetSpec())
 	groups := c.GetGroups()
 	if group := t.GetSpec().FsGroup; group != nil {

@@ -31,7 +31,7 @@ func (x *Executor) attach(ctx context.Context, t *clusterpb.Task) (netns string,
 }
 
 // userNamespace creates the user namespace that a task's containers share. It returns nil if they use the host's.
-func userNamespace(ctx context.Context, x *Executor, t *clusterpb.Task) (*userns.Namespace, error) {
+func (x *Executor) userNamespace(ctx context.Context, t *clusterpb.Task) (*userns.Namespace, error) {
 	if !t.GetSpec().GetUserns() {
 		return nil, nil //nolint:nilnil // nil is the host's namespace
 	}
@@ -51,7 +51,7 @@ func userNamespace(ctx context.Context, x *Executor, t *clusterpb.Task) (*userns
 		return nil, fmt.Errorf("the service requests a user namespace, but this node cannot idmap images: use Linux 5.19 or later: %w", errdefs.ErrInvalidArgument)
 	}
 	return x.ranges.Ensure(x.taskDir(taskID), func(netns string) error {
-		if s := sandboxOf(x, taskID); pod.IsKubernetes(t.GetSpec()) {
+		if s := x.sandboxOf(taskID); pod.IsKubernetes(t.GetSpec()) {
 			if err := s.pinIPC(filepath.Join(filepath.Dir(netns), "ipc")); err != nil {
 				return err
 			}

@@ -110,9 +110,9 @@ func (c *vitals) examine(ctx context.Context, x *Executor) (cause whypb.Cause, t
 		cause, text = whypb.Cause_CAUSE_LIMIT_REACHED, reached
 	}
 	if c.mounts == nil {
-		if s, err := storedSpec(ctx, x, c.id); err == nil {
-			c.mounts = watchedMounts(x, s)
-			c.resolv.path = generatedResolvConf(x, s)
+		if s, err := x.storedSpec(ctx, c.id); err == nil {
+			c.mounts = x.watchedMounts(s)
+			c.resolv.path = x.generatedResolvConf(s)
 		}
 	}
 	if c.resolv.check(x.cfg.NameServer.String()) && text == "" {

@@ -46,7 +46,7 @@ func newProcDir(path string) procDir {
 }
 
 // watchedMounts returns the probes of a container's bind mounts and writable tmpfs mounts. The result is not nil.
-func watchedMounts(x *Executor, s *specs.Spec) []*mountProbe {
+func (x *Executor) watchedMounts(s *specs.Spec) []*mountProbe {
 	mayRemount := s.Process != nil && s.Process.Capabilities != nil && slices.Contains(s.Process.Capabilities.Bounding, "CAP_SYS_ADMIN")
 	mounts := []*mountProbe{}
 	for _, m := range s.Mounts {

@@ -18,7 +18,7 @@ type resolvWatch struct {
 }
 
 // generatedResolvConf returns the source of a container's resolv.conf if the executor has written it, or else "".
-func generatedResolvConf(x *Executor, s *specs.Spec) (path string) {
+func (x *Executor) generatedResolvConf(s *specs.Spec) (path string) {
 	for _, m := range s.Mounts {
 		if m.Destination == resolvFile {
 			path = m.Source

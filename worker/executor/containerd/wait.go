@@ -31,21 +31,21 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 		process = newExitWatcher(p.GetPid())
 	}
 	defer func() { process.close() }()
-	endStaleExecs(ctx, x, taskID)
+	x.endStaleExecs(ctx, taskID)
 	for {
 		resp, err := x.tasks().Wait(ctx, &tasks.WaitRequest{ContainerID: taskID})
 		if err == nil {
 			if !x.cfg.Standalone { // the ID of a standalone container may already belong to its next run
-				killLeftovers(ctx, x, taskID)
+				x.killLeftovers(ctx, taskID)
 			}
 			exit := executor.Exit{
 				Code: int32(resp.GetExitStatus()),
 				// If only a child process was OOM-killed, the task does not count as OOM-killed.
-				OOMKilled: resp.GetExitStatus() == killed && oomKilled(x, taskID),
+				OOMKilled: resp.GetExitStatus() == killed && x.oomKilled(taskID),
 			}
-			exit.NodeOOM = exit.OOMKilled && cgroup.KilledByNode(x.host.cgroups, currentParent(x, taskID).Outer(taskID))
-			exit.Reason = unexecutable(ctx, x, taskID, exit.Code)
-			exit.Message = terminationMessage(ctx, x, taskID, exit.Code)
+			exit.NodeOOM = exit.OOMKilled && cgroup.KilledByNode(x.host.cgroups, x.currentParent(taskID).Outer(taskID))
+			exit.Reason = x.unexecutable(ctx, taskID, exit.Code)
+			exit.Message = x.terminationMessage(ctx, taskID, exit.Code)
 			return exit, nil
 		}
 		if ctx.Err() != nil {
@@ -54,14 +54,14 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 		err = toErrdefs(err)
 		if errdefs.IsNotFound(err) {
 			if process.fd < 0 {
-				process = newExitWatcher(orphanPid(x, taskID))
+				process = newExitWatcher(x.orphanPid(taskID))
 			}
 			if err := process.await(ctx); err != nil {
 				return executor.Exit{}, err
 			}
 		}
 		if code, ok := process.exitCode(); ok && errdefs.IsNotFound(err) {
-			return executor.Exit{Code: code, Message: terminationMessage(ctx, x, taskID, code)}, nil
+			return executor.Exit{Code: code, Message: x.terminationMessage(ctx, taskID, code)}, nil
 		}
 		if errdefs.IsNotFound(err) {
 			return executor.Exit{}, fmt.Errorf("process of task %s: %w", taskID, errdefs.ErrNotFound)
@@ -75,7 +75,7 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 
 // killLeftovers kills the processes that have outlived a container's main process, as they can in a shared PID
 // namespace. The shim omits this step if the main process exits before its start call has returned.
-func killLeftovers(ctx context.Context, x *Executor, id string) {
+func (x *Executor) killLeftovers(ctx context.Context, id string) {
 	paths, _ := x.host.directories(x.cgroup(id))
 	if len(paths) == 0 || readFile(filepath.Join(paths[0], "cgroup.procs")) == "" {
 		return
@@ -91,12 +91,12 @@ const notExecuted = 255
 
 // unexecutable returns the reason why a task's binary cannot be executed, or "" if nothing is wrong with
 // it. It inspects the binary only if the task's runtime reports a failed exec with this exit code.
-func unexecutable(ctx context.Context, x *Executor, taskID string, code int32) (reason string) {
+func (x *Executor) unexecutable(ctx context.Context, taskID string, code int32) (reason string) {
 	crunCode := code == crun.NotExecuted && x.cfg.Crun.Enabled()
 	if code != notExecuted && !crunCode {
 		return ""
 	}
-	spec, err := storedSpec(ctx, x, taskID)
+	spec, err := x.storedSpec(ctx, taskID)
 	if err != nil || crunCode && !crun.IsAdapted(spec) {
 		return ""
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // checkAction checks a request of a service account against the account's bindings.
-func checkAction(s *Scope, action *kubepb.Action) error {
+func (s *Scope) checkAction(action *kubepb.Action) error {
 	if a, ok := kuberbac.AccountOf(s.user); ok && accounts.Policy(s.st).Allows(a, action) {
 		return nil
 	}
@@ -26,15 +26,15 @@ func checkAction(s *Scope, action *kubepb.Action) error {
 
 // unheldPrivilege is like [privilege], but also names the spec's service account if that account has rights that the
 // user does not hold. A user who controls the task's code can read the account's token.
-func unheldPrivilege(s *Scope, service access.Object, t *clusterpb.TaskSpec) string {
-	if isTrusted(s, service.Labels[stack.Label]) {
+func (s *Scope) unheldPrivilege(service access.Object, t *clusterpb.TaskSpec) string {
+	if s.isTrusted(service.Labels[stack.Label]) {
 		return ""
 	}
-	return cmp.Or(privilege(s.st, service.Name, t), unheldAccount(s, service, t))
+	return cmp.Or(privilege(s.st, service.Name, t), s.unheldAccount(service, t))
 }
 
 // unheldAccount describes the spec's service account if it has rights that the user does not hold, or returns "".
-func unheldAccount(s *Scope, service access.Object, t *clusterpb.TaskSpec) string {
+func (s *Scope) unheldAccount(service access.Object, t *clusterpb.TaskSpec) string {
 	if a, ok := accounts.Of(s.st, service.Name, service.Labels, t); ok {
 		if right := accounts.Policy(s.st).Unheld(s.user, a); right != "" {
 			return fmt.Sprintf("the service account %s, which has rights that the user does not hold, such as %s,", a.Name, right)
@@ -44,30 +44,30 @@ func unheldAccount(s *Scope, service access.Object, t *clusterpb.TaskSpec) strin
 }
 
 // checkNewRun treats another run of a trusted account's job like a new Job. For other accounts, a run is only a restart.
-func checkNewRun(s *Scope, old, next *clusterpb.Service) error {
+func (s *Scope) checkNewRun(old, next *clusterpb.Service) error {
 	o, task := serviceObject(next), next.GetSpec().GetTask()
 	a, hasAccount := accounts.Of(s.st, o.Name, o.Labels, task)
 	isNewRun := next.GetJob().GetLastNumber() > old.GetJob().GetLastNumber()
 	if !isNewRun || !hasAccount || !accounts.Policy(s.st).Reserves(a) {
 		return nil
 	}
-	return s.adminOnly(o, unheldAccount(s, o, task))
+	return s.adminOnly(o, s.unheldAccount(o, task))
 }
 
 // isTrusted reports whether the user is a service account that only its bindings limit in a namespace.
-func isTrusted(s *Scope, namespace string) bool {
+func (s *Scope) isTrusted(namespace string) bool {
 	a, isPod := kuberbac.AccountOf(s.user)
 	return isPod && accounts.Policy(s.st).Trusts(a, namespace)
 }
 
 // checkPrivileged is [access.CheckAdmin] for an action within a namespace. A service account cannot be an admin, but it
 // can be trusted.
-func checkPrivileged(s *Scope, namespace, action string) error {
+func (s *Scope) checkPrivileged(namespace, action string) error {
 	a, isPod := kuberbac.AccountOf(s.user)
 	if !isPod || namespace == "" {
 		return access.CheckAdmin(s.user, action)
 	}
-	if isTrusted(s, namespace) {
+	if s.isTrusted(namespace) {
 		return nil
 	}
 	remedy := accounts.Policy(s.st).Remedy(a, namespace)
@@ -84,7 +84,7 @@ func checkLapses(d diff, touched []state.Ref) error {
 		if access.Allows(d.before.user, access.ReadStack, access.Stack(l.Account.Namespace)) {
 			account = fmt.Sprintf("service account %s/%s", l.Account.Namespace, l.Account.Name)
 		}
-		return checkPrivileged(d.before, l.Namespace, fmt.Sprintf("a change that leaves %s untrusted in namespace %s, "+
+		return d.before.checkPrivileged(l.Namespace, fmt.Sprintf("a change that leaves %s untrusted in namespace %s, "+
 			"where %s requires that admins wrote all of the account's roles and bindings,", account, l.Namespace, kuberbac.TrustAnnotation))
 	})
 }
@@ -92,7 +92,7 @@ func checkLapses(d diff, touched []state.Ref) error {
 // checkTrustedBindings protects a namespace that trusts its bindings, the roles and bindings that admins wrote there, and
 // their accounts. Otherwise a deployer could remove a binding, take the account's token, and wait for an admin to apply
 // the binding again. next is nil if the document is deleted.
-func checkTrustedBindings(s *Scope, old, next *clusterpb.Document) error {
+func (s *Scope) checkTrustedBindings(old, next *clusterpb.Document) error {
 	if old.GetAuthor() == nil && old.GetResource() != kuberbac.ServiceAccounts { // the others are trusted through their author
 		return nil
 	}
@@ -101,5 +101,5 @@ func checkTrustedBindings(s *Scope, old, next *clusterpb.Document) error {
 		return nil
 	}
 	action := fmt.Sprintf("a change of %s/%s, which is trusted through %s,", old.GetResource(), old.GetName(), kuberbac.TrustAnnotation)
-	return checkPrivileged(s, old.GetStack(), action)
+	return s.checkPrivileged(old.GetStack(), action)
 }

@@ -35,7 +35,7 @@ func (d diff) backupTests(ref state.Ref) error {
 		// A pod runs with a role that covers its bindings, and that role may exceed them.
 		if a, isPod := kuberbac.AccountOf(d.before.user); isPod {
 			exec := &kubepb.Action{Verb: "create", Resource: "pods/exec", Namespace: cmp.Or(stack.Of(v), a.Namespace)}
-			if err := checkAction(d.before, exec); err != nil {
+			if err := d.before.checkAction(exec); err != nil {
 				return fmt.Errorf("setting a backup test needs the right to create pods/exec: %w", err)
 			}
 		}

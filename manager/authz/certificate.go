@@ -13,7 +13,7 @@ import (
 
 // checkHostOwner requires a permission for at least one service or balancer with a route on the host. The error does
 // not name the other team's service.
-func checkHostOwner(s *Scope, p access.Permission, host string) error {
+func (s *Scope) checkHostOwner(p access.Permission, host string) error {
 	h, _ := s.st.Host(host)
 	isAllowed := func(r *clusterpb.HostRoute) bool { return access.Allows(s.user, p, routeOwner(s.st, r)) }
 	if len(h.GetRoutes()) == 0 {

@@ -31,7 +31,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 		// route, and the user may not be allowed to see that name.
 		put := change.GetPutService()
 		old, _ := s.st.Service(put.GetId())
-		return cmp.Or(checkRoutes(s, put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
+		return cmp.Or(s.checkRoutes(put.GetId(), old.GetSpec().GetRoutes(), put.GetSpec().GetRoutes()), outcome.Err)
 	}
 	d := diff{before: s, after: &Scope{st: after, user: s.user, request: s.request}}
 	// Authorize a volume removal against the state before the change. If the volume exists only on nodes, the state
@@ -39,7 +39,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	if name := change.GetRemoveVolume().GetName(); name != "" {
 		return s.volume(p, name)
 	}
-	if err := cmp.Or(checkSuccessors(s, change.GetChangeStack()), checkStandbys(s, change), checkRestores(s, change.GetPutVolumeRestores())); err != nil {
+	if err := cmp.Or(s.checkSuccessors(change.GetChangeStack()), s.checkStandbys(change), s.checkRestores(change.GetPutVolumeRestores())); err != nil {
 		return err
 	}
 	if err := checkEach(outcome.Touched, d.backupTests); err != nil {
@@ -116,7 +116,7 @@ func (d diff) service(serviceID string) error {
 		return err
 	}
 	if name := next.GetSpec().GetName(); name != old.GetSpec().GetName() {
-		if err := claimAuthServer(d.after, name); err != nil {
+		if err := d.after.claimAuthServer(name); err != nil {
 			return err
 		}
 	}
@@ -126,16 +126,16 @@ func (d diff) service(serviceID string) error {
 		return err
 	case !runsSameCode(old, next) && !restartsWorkload(d, old, next):
 		return cmp.Or(d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.checkFallback(next), d.after.fallbackReferences(old, next),
-			checkRelease(d.after, next))
+			d.after.checkRelease(next))
 	case startsTasks(old, next):
-		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), checkNewRun(d.after, old, next))
+		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), d.after.checkNewRun(old, next))
 	}
 	return nil
 }
 
 // checkRelease authorizes what the leader will later do to other services on behalf of this one: move those with the same
 // tag, and take snapshots of its stack's volumes.
-func checkRelease(s *Scope, svc *clusterpb.Service) error {
+func (s *Scope) checkRelease(svc *clusterpb.Service) error {
 	if len(svc.GetSpec().GetJob().GetSnapshotBefore()) > 0 {
 		return s.check(access.DeployStack, access.Stack(stack.Of(svc.GetSpec())))
 	}
@@ -175,7 +175,7 @@ func (d diff) task(taskID string) error {
 	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Task, taskID, object)
 	// New content can reach a running task, which may have privileges that its service no longer has.
 	if old != nil && next != nil && getsNewContent(old, next) {
-		err = cmp.Or(err, d.before.adminOnly(object(old), unheldPrivilege(d.before, object(old), old.GetSpec())))
+		err = cmp.Or(err, d.before.adminOnly(object(old), d.before.unheldPrivilege(object(old), old.GetSpec())))
 	}
 	return cmp.Or(err, checkEach(next.GetAttachments(), func(a *clusterpb.Attachment) error {
 		if contains(old.GetAttachments(), a) {

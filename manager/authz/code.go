@@ -26,7 +26,7 @@ import (
 // gains the tasks' privileges, secrets, configs and volumes. The "was" argument is the current spec, or nil. Networks
 // that are already in the current spec are not checked again, so that an admin can share a network with the service.
 func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error {
-	if err := s.adminOnly(o, cmp.Or(unheldPrivilege(s, o, was), unheldPrivilege(s, o, next))); err != nil {
+	if err := s.adminOnly(o, cmp.Or(s.unheldPrivilege(o, was), s.unheldPrivilege(o, next))); err != nil {
 		return err
 	}
 	return cmp.Or(
@@ -66,7 +66,7 @@ func (s *Scope) checkAntiAffinities(o access.Object, was, next *clusterpb.TaskSp
 // user could make the rollout fail on purpose, and the automatic rollback is not subject to
 // authorization.
 func (s *Scope) checkFallback(svc *clusterpb.Service) error {
-	if required := unheldPrivilege(s, serviceObject(svc), claims.Fallback(svc)); required != "" {
+	if required := s.unheldPrivilege(serviceObject(svc), claims.Fallback(svc)); required != "" {
 		return s.adminOnly(serviceObject(svc), required+" in the spec that a failed update rolls back to")
 	}
 	return nil
@@ -85,7 +85,7 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 		return nil // an anonymous volume
 	}
 	err := checkEach(existingVolumes(s.st, v.GetName()), func(name string) error {
-		return cmp.Or(s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec())), checkStandalone(s, name))
+		return cmp.Or(s.check(access.UseVolume, volumeObject(volumeapi.Named(s.st, name).GetSpec())), s.checkStandalone(name))
 	})
 	switch {
 	case err != nil || kept:
@@ -99,7 +99,7 @@ func (s *Scope) checkMount(v *clusterpb.VolumeSpec, kept bool) error {
 // checkStandalone rejects a volume that a node has created for its standalone containers, because only admins may
 // access those containers. There are two exceptions: a volume that the cluster defined or used before the node created
 // it, and a volume that an admin's task has mounted.
-func checkStandalone(s *Scope, name string) error {
+func (s *Scope) checkStandalone(name string) error {
 	record, _ := s.st.Volume(name)
 	holders := state.VolumeHolders(s.st, name)
 	for _, n := range holders {
@@ -133,10 +133,10 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 func (s *Scope) checkSharing(pattern string) error {
 	return checkEach(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()
-		if unheldPrivilege(s, serviceObject(m.service), m.task) == "" {
+		if s.unheldPrivilege(serviceObject(m.service), m.task) == "" {
 			return nil
 		}
-		return checkPrivileged(s, stack.Of(m.service.GetSpec()), fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), name))
+		return s.checkPrivileged(stack.Of(m.service.GetSpec()), fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), name))
 	})
 }
 

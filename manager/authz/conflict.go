@@ -63,7 +63,7 @@ func conflicts(st *state.State, svc *clusterpb.Service) (found []string) {
 			continue
 		}
 		s := NewScope(st, accounts.User(st, a))
-		if reason := unheldPrivilege(s, serviceObject(svc), svc.GetSpec().GetTask()); reason != "" {
+		if reason := s.unheldPrivilege(serviceObject(svc), svc.GetSpec().GetTask()); reason != "" {
 			found = append(found, fmt.Sprintf("service account %s/%s cannot %s, although a binding allows it, because %s has %s: %s",
 				a.Namespace, a.Name, request, owner, strings.TrimSuffix(reason, ","), policy.Remedy(a, namespace)))
 		}

@@ -16,7 +16,7 @@ import (
 // conceal keeps a denial from revealing the name of an object that the user may not read. The call may have reached
 // that object through an ID, or as a side effect. Stacks, volumes and images have no ID, so their names are not
 // concealed.
-func conceal(s *Scope, o access.Object, denial error) error {
+func (s *Scope) conceal(o access.Object, denial error) error {
 	switch o.Kind {
 	case event.Service, event.Network, event.Secret, event.Config:
 		if denial != nil && !mayRead(s.user, o) {

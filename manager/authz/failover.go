@@ -9,7 +9,7 @@ import (
 )
 
 // checkFailoverGroup rejects a plan that would disclose another team's volume.
-func checkFailoverGroup(s *Scope, names []string) error {
+func (s *Scope) checkFailoverGroup(names []string) error {
 	if checkEach(names, func(name string) error { return s.volume(access.ReadVolume, name) }) != nil {
 		return fmt.Errorf("the volume fails over together with a volume outside your scope: %w", errdefs.ErrPermissionDenied)
 	}

@@ -72,7 +72,7 @@ func (s *Scope) image(p access.Permission, name string) error {
 	}
 	for svc := range s.st.Services() {
 		for _, t := range claims.Specs(s.st, svc) {
-			if usesRepository(t, r.Repository) && !mayChooseCode(s, svc, t) {
+			if usesRepository(t, r.Repository) && !s.mayChooseCode(svc, t) {
 				return access.CheckAdmin(s.user, fmt.Sprintf("changing image %s, which is used by a service that the user may not update,", text.Quote(r.FamiliarName())))
 			}
 		}
@@ -80,7 +80,7 @@ func (s *Scope) image(p access.Permission, name string) error {
 	return nil
 }
 
-func mayChooseCode(s *Scope, svc *clusterpb.Service, t *clusterpb.TaskSpec) bool {
+func (s *Scope) mayChooseCode(svc *clusterpb.Service, t *clusterpb.TaskSpec) bool {
 	o := serviceObject(svc)
 	return access.Allows(s.user, access.UpdateService, o) && s.checkCode(o, t, t) == nil
 }

@@ -62,10 +62,10 @@ func (r ingressRules) overlaps(host string) bool {
 	})
 }
 
-// checkIngresses applies the rule of [claimHost] to the paths of Ingresses. A path may have no route, because another
-// controller serves it, or because an older Ingress does until an admin deletes that one. Like [checkRoutes],
+// checkIngresses applies the rule of [Scope.claimHost] to the paths of Ingresses. A path may have no route, because another
+// controller serves it, or because an older Ingress does until an admin deletes that one. Like [Scope.checkRoutes],
 // checkIngresses does not check a path that the Ingress already has, so an admin can share a host with a team.
-func checkIngresses(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+func (s *Scope) checkIngresses(r *kubepb.WriteDocumentsRequest) error {
 	if access.AllowsAll(s.user, access.UpdateService) {
 		return nil
 	}
@@ -82,13 +82,13 @@ func checkIngresses(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 			}
 		}
 		slices.Sort(hosts)
-		return claimIngressHosts(s, slices.Compact(hosts), next.external)
+		return s.claimIngressHosts(slices.Compact(hosts), next.external)
 	})
 }
 
 // claimIngressHosts checks the hosts on which an Ingress gets new paths. An Ingress of muster's own class is compared
 // with the external Ingresses too, because controllers also serve Ingresses that name no class.
-func claimIngressHosts(s *Scope, hosts []string, external bool) error {
+func (s *Scope) claimIngressHosts(hosts []string, external bool) error {
 	if len(hosts) == 0 {
 		return nil
 	}
@@ -102,5 +102,5 @@ func claimIngressHosts(s *Scope, hosts []string, external bool) error {
 				"permission denied: host %s overlaps with an Ingress outside the scope of user %s", hosts[i], s.user.GetName()))
 		}
 	}
-	return checkEach(hosts, func(host string) error { return claimHost(s, "", host) })
+	return checkEach(hosts, func(host string) error { return s.claimHost("", host) })
 }

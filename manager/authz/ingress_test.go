@@ -32,7 +32,7 @@ func TestExternalIngressTakesNoForeignHost(t *testing.T) {
 	}
 	write := func(grant, put string) error {
 		scope := NewScope(store.State(), parse(t, new(clusterpb.User), "grants{"+grant+"}"))
-		return kubeRequest(scope, access.DeployStack, parse(t, new(kubepb.WriteDocumentsRequest), `stack:"shop" put`+put))
+		return scope.kubeRequest(access.DeployStack, parse(t, new(kubepb.WriteDocumentsRequest), `stack:"shop" put`+put))
 	}
 	for put, denied := range map[string]bool{
 		document("new", "edge", rule("shop.test", "/")):           false,

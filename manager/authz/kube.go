@@ -20,26 +20,26 @@ import (
 )
 
 // kubeRequest checks a request that comes from the Kubernetes API.
-func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
+func (s *Scope) kubeRequest(p access.Permission, request proto.Message) error {
 	switch r := request.(type) {
 	case *kubepb.AuthorizeRequest:
 		if r.GetAction() != nil && p == access.ReadStack {
-			return checkAction(s, r.GetAction())
+			return s.checkAction(r.GetAction())
 		}
 		if r.GetShared() && p == access.ReadStack {
 			return nil // the response is filtered
 		}
-		return checkNamespace(s, p, r.GetStack())
+		return s.checkNamespace(p, r.GetStack())
 	case *kubepb.WriteVolatileRequest:
-		return checkNamespace(s, p, r.GetDocument().GetStack())
+		return s.checkNamespace(p, r.GetDocument().GetStack())
 	case *kubepb.WriteDocumentsRequest:
 		checkVolume := func(v *clusterpb.DeclaredVolume) error { return ifExists(s.volume(p, v.GetSpec().GetName())) }
 		return cmp.Or(
-			checkNamespace(s, p, r.GetStack()),
-			checkSources(s, r),
-			checkReserved(s, r),
-			checkEndpoints(s, r),
-			checkIngresses(s, r),
+			s.checkNamespace(p, r.GetStack()),
+			s.checkSources(r),
+			s.checkReserved(r),
+			s.checkEndpoints(r),
+			s.checkIngresses(r),
 			checkEach(r.GetObjects().GetVolumes(), checkVolume),
 		)
 	}
@@ -49,7 +49,7 @@ func kubeRequest(s *Scope, p access.Permission, request proto.Message) error {
 // checkSources rejects a write to a ConfigMap or Secret that a privileged workload reads, even if the workload's
 // translated spec stays the same. The new content could take effect later, when an admin makes another write, such as
 // creating a missing ConfigMap or Secret.
-func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+func (s *Scope) checkSources(r *kubepb.WriteDocumentsRequest) error {
 	if !slices.ContainsFunc(slices.Concat(r.GetPut(), r.GetDelete()), kubepod.IsSource) {
 		return nil
 	}
@@ -57,13 +57,13 @@ func checkSources(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 		o := serviceObject(asService(d))
 		// The declared spec does not have its stack label yet.
 		o.Labels = map[string]string{stack.Label: r.GetStack()}
-		return s.adminOnly(o, unheldPrivilege(s, o, d.GetSpec().GetTask()))
+		return s.adminOnly(o, s.unheldPrivilege(o, d.GetSpec().GetTask()))
 	})
 }
 
 // checkReserved reserves PersistentVolumes, StorageClasses and IngressClasses for admins.
 // It also reserves the built-in ClusterRoles, which the bindings of all namespaces rely on.
-func checkReserved(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+func (s *Scope) checkReserved(r *kubepb.WriteDocumentsRequest) error {
 	return checkEach(slices.Concat(r.GetPut(), r.GetDelete()), func(d *clusterpb.Document) error {
 		if kuberbac.IsBuiltIn(d) {
 			return access.CheckAdmin(s.user, "a change of a built-in ClusterRole")
@@ -77,19 +77,19 @@ func checkReserved(s *Scope, r *kubepb.WriteDocumentsRequest) error {
 
 // checkEndpoints reserves the addresses outside the pods' network for admins. Nodes connect to such an address on behalf
 // of a client, and can reach more than a pod can, such as their own ports and standalone containers.
-func checkEndpoints(s *Scope, r *kubepb.WriteDocumentsRequest) error {
+func (s *Scope) checkEndpoints(r *kubepb.WriteDocumentsRequest) error {
 	pods, _ := s.st.NetworkByName(kubename.Network)
 	return checkEach(r.GetEndpointAddresses(), func(ip string) error {
 		if isPodNetwork(pods) && kubepod.InNetwork(pods, ip) {
 			return nil
 		}
-		return checkPrivileged(s, r.GetStack(), fmt.Sprintf("the endpoint %s outside the pods' network", text.Quote(ip)))
+		return s.checkPrivileged(r.GetStack(), fmt.Sprintf("the endpoint %s outside the pods' network", text.Quote(ip)))
 	})
 }
 
 // checkNamespace checks a permission for a namespace. An empty name means that the request covers all namespaces or
 // is not namespaced.
-func checkNamespace(s *Scope, p access.Permission, name string) error {
+func (s *Scope) checkNamespace(p access.Permission, name string) error {
 	err := s.check(p, access.Stack(name))
 	if err != nil && name == "" {
 		return access.CheckUnscoped(s.user, p, "a request outside a single namespace")
@@ -106,21 +106,21 @@ func filterStacks(f filter, r *kubepb.AuthorizeResponse) {
 func (d diff) document(documentID string) error {
 	object := func(doc *clusterpb.Document) access.Object { return access.Stack(doc.GetStack()) }
 	old, next, err := checkVersions(d, access.DeployStack, state.Document, documentID, object)
-	return cmp.Or(err, checkTrustedBindings(d.before, old, next))
+	return cmp.Or(err, d.before.checkTrustedBindings(old, next))
 }
 
 func (d diff) balancer(balancerID string) error {
 	object := func(b *clusterpb.Balancer) access.Object { return access.Stack(b.GetSpec().GetStack()) }
 	old, next, err := checkVersions(d, access.DeployStack, state.Balancer, balancerID, object)
 	if setting := access.BalancerSetting(old.GetSpec(), next.GetSpec()); err == nil && setting != "" {
-		return checkPrivileged(d.after, next.GetSpec().GetStack(), fmt.Sprintf("the Service %s with %s", text.Quote(next.GetSpec().GetName()), setting))
+		return d.after.checkPrivileged(next.GetSpec().GetStack(), fmt.Sprintf("the Service %s with %s", text.Quote(next.GetSpec().GetName()), setting))
 	}
 	return err
 }
 
 // checkSuccessors checks the successor volumes in a change. A successor is created once the old volume of the same name
 // has been removed. That happens outside any user's request, so the successor must be authorized now.
-func checkSuccessors(s *Scope, c *raftpb.ChangeStack) (err error) {
+func (s *Scope) checkSuccessors(c *raftpb.ChangeStack) (err error) {
 	for _, v := range c.GetSuccessors() {
 		err = cmp.Or(err, s.adminOnly(volumeObject(v.GetSpec()), access.VolumeSetting(v.GetSpec())))
 	}

@@ -31,7 +31,7 @@ func (s *Scope) Request(p access.Permission, request proto.Message) error {
 	if !p.PerObject() || p == access.ReadImage || p == access.WriteImage { // the handlers of images call CheckImage
 		return nil
 	}
-	if err := kubeRequest(s, p, request); !errors.Is(err, errUnknownRequest) {
+	if err := s.kubeRequest(p, request); !errors.Is(err, errUnknownRequest) {
 		return err
 	}
 	for _, check := range []func(access.Permission, proto.Message) error{s.serviceRequest, s.containerRequest, s.snapshotRequest, s.backupRequest, s.objectRequest} {
@@ -73,7 +73,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 			checkEach(r.GetTaskIds(), func(ref string) error { return s.container(p, ref) }),
 		)
 	case *controlpb.RetryCertificateRequest:
-		return checkHostOwner(s, p, r.GetHost())
+		return s.checkHostOwner(p, r.GetHost())
 	case *whypb.WhyRequest:
 		switch r.GetKind() {
 		case whypb.Kind_KIND_SERVICE:

@@ -88,7 +88,7 @@ func (s *Scope) filterObjects(response any) error {
 		}
 	case proto.Message:
 		filterFindings(f, r)
-		return filterVolumes(s, r)
+		return s.filterVolumes(r)
 	}
 	return nil
 }
@@ -104,11 +104,11 @@ func filterFindings(f filter, response proto.Message) {
 	}
 }
 
-func filterVolumes(s *Scope, response proto.Message) error {
+func (s *Scope) filterVolumes(response proto.Message) error {
 	f := filter{s}
 	switch r := response.(type) {
 	case *controlpb.PlanFailoverResponse:
-		return checkFailoverGroup(s, r.GetNames())
+		return s.checkFailoverGroup(r.GetNames())
 	case interface{ GetVolume() *controlpb.VolumeView }:
 		return s.check(access.ReadVolume, f.volumeView(r.GetVolume()))
 	case *controlpb.ListVolumesResponse:

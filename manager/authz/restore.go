@@ -12,7 +12,7 @@ import (
 
 // checkRestores authorizes the source and the destination of each restore that a change starts. A request names only
 // one volume of a group.
-func checkRestores(s *Scope, change *raftpb.PutVolumeRestores) error {
+func (s *Scope) checkRestores(change *raftpb.PutVolumeRestores) error {
 	return checkEach(change.GetItems(), func(item *raftpb.PutVolumeRestores_Item) (err error) {
 		if name := item.GetSpec().GetName(); volumeapi.Named(s.st, name) != nil { // a new volume is checked like any other
 			err = s.volume(access.UseVolume, name)

@@ -37,7 +37,7 @@ func (d diff) host(name string) error {
 	}
 	was := byOwner(d.before.st)
 	for owner, routes := range byOwner(d.after.st) {
-		if err := checkRoutes(d.after, owner, was[owner], routes); err != nil {
+		if err := d.after.checkRoutes(owner, was[owner], routes); err != nil {
 			return err
 		}
 	}
@@ -47,7 +47,7 @@ func (d diff) host(name string) error {
 // checkRoutes checks that the user may change the routes of a service or balancer from the list "was" to the list
 // "next". It does not check a path, a secret or an authentication server that the old routes already use, so an admin
 // can share those with a team.
-func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
+func (s *Scope) checkRoutes(ownerID string, was, next []*clusterpb.Route) error {
 	paths, secrets, servers := make(map[string]bool), make(map[[2]string]bool), map[string]bool{"": true}
 	for _, r := range was {
 		paths[spec.RouteName(r)], servers[r.GetForwardAuth()] = true, true
@@ -58,7 +58,7 @@ func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 	claimed := make(map[string]bool)
 	return checkEach(next, func(r *clusterpb.Route) (err error) {
 		if !paths[spec.RouteName(r)] && !claimed[r.GetHost()] {
-			err, claimed[r.GetHost()] = claimHost(s, ownerID, r.GetHost()), true
+			err, claimed[r.GetHost()] = s.claimHost(ownerID, r.GetHost()), true
 		}
 		for _, name := range routeopt.Secrets(r) {
 			if !secrets[[2]string{r.GetHost(), name}] {
@@ -66,7 +66,7 @@ func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 			}
 		}
 		if !servers[r.GetForwardAuth()] {
-			err = cmp.Or(err, useAuthServer(s, r))
+			err = cmp.Or(err, s.useAuthServer(r))
 		}
 		return err
 	})
@@ -74,7 +74,7 @@ func checkRoutes(s *Scope, ownerID string, was, next []*clusterpb.Route) error {
 
 // useAuthServer checks a new URL of forward-auth. The proxy requests the URL regardless of allow lists and network
 // policies, and relays the response. The user must therefore be allowed to update the server.
-func useAuthServer(s *Scope, r *clusterpb.Route) error {
+func (s *Scope) useAuthServer(r *clusterpb.Route) error {
 	name := routeopt.AuthServer(r).Name
 	namespace, _, isBalancer := strings.Cut(name, "/")
 	svc, isService := s.st.ServiceByName(name)
@@ -89,7 +89,7 @@ func useAuthServer(s *Scope, r *clusterpb.Route) error {
 
 // claimAuthServer checks the name of a new service. Routes may still name a removed service as their authentication
 // server, and the new service would decide who may use them.
-func claimAuthServer(s *Scope, name string) error {
+func (s *Scope) claimAuthServer(name string) error {
 	for r := range state.RoutesAuthenticatedBy(s.st, name) {
 		if !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r)) {
 			return errdefs.ErrPermissionDenied.WithMessage(fmt.Sprintf(
@@ -102,7 +102,7 @@ func claimAuthServer(s *Scope, name string) error {
 // claimHost checks a new route on a host. The route could receive requests that are meant for other services or
 // balancers, so the user must be allowed to update each of those owners. The error does not name the other service or
 // balancer.
-func claimHost(s *Scope, ownerID, host string) error {
+func (s *Scope) claimHost(ownerID, host string) error {
 	isForeign := func(r *clusterpb.HostRoute) bool {
 		return r.GetOwnerId() != ownerID && !access.Allows(s.user, access.UpdateService, routeOwner(s.st, r))
 	}

@@ -76,7 +76,7 @@ func (s *Scope) check(p access.Permission, o access.Object) error {
 	if err != nil && s.intent.PerObject() && s.intent.Role() > p.Role() {
 		err = cmp.Or(access.CheckObject(s.user, s.intent, o), err)
 	}
-	return conceal(s, o, err)
+	return s.conceal(o, err)
 }
 
 // adminOnly rejects an object that uses an admin-only setting. The "setting" argument describes that setting, or is
@@ -85,7 +85,7 @@ func (s *Scope) adminOnly(o access.Object, setting string) error {
 	if setting == "" {
 		return nil
 	}
-	return checkPrivileged(s, o.Labels[stack.Label], fmt.Sprintf("%s %s with %s", o.Kind, text.Quote(o.Name), setting))
+	return s.checkPrivileged(o.Labels[stack.Label], fmt.Sprintf("%s %s with %s", o.Kind, text.Quote(o.Name), setting))
 }
 
 func (s *Scope) service(p access.Permission, ref string) error {
@@ -165,7 +165,7 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
 		return err
 	}
-	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), checkStandalone(s, name), s.checkSharing(name))
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkStandalone(name), s.checkSharing(name))
 }
 
 func serviceObject(svc *clusterpb.Service) access.Object {

@@ -14,7 +14,7 @@ import (
 )
 
 // checkSilence checks that the user may update the subject of a silence.
-func checkSilence(s *Scope, target *clusterpb.Silence) error {
+func (s *Scope) checkSilence(target *clusterpb.Silence) error {
 	switch id := target.GetSubject().GetId(); target.GetSubject().GetKind() {
 	case clusterpb.FindingSubject_KIND_SERVICE:
 		return s.service(access.UpdateService, id)
@@ -43,7 +43,7 @@ func silencedRoutes(st *state.State, s *clusterpb.Silence) []*clusterpb.HostRout
 func (d diff) silence(silenceID string) error {
 	old, _ := state.Silence(d.before.st, silenceID)
 	next, _ := state.Silence(d.after.st, silenceID)
-	return checkSilence(d.before, cmp.Or(next, old))
+	return d.before.checkSilence(cmp.Or(next, old))
 }
 
 func (f filter) canReadSilence(s *clusterpb.Silence) bool {

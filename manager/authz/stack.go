@@ -51,7 +51,7 @@ func (d diff) declaredService(before *clusterpb.ObjectSet, declared *clusterpb.D
 	}
 	o := serviceObject(next)
 	return cmp.Or(d.after.adminOnly(o, access.ServiceSetting(old, next)), d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()),
-		checkRoutes(d.after, live.GetId(), old.GetSpec().GetRoutes(), next.GetSpec().GetRoutes()))
+		d.after.checkRoutes(live.GetId(), old.GetSpec().GetRoutes(), next.GetSpec().GetRoutes()))
 }
 
 func asService(s *clusterpb.DeclaredService) *clusterpb.Service {

@@ -17,7 +17,7 @@ import (
 )
 
 // checkStandbys authorizes changed standby settings like a move, because they select a node that receives the data.
-func checkStandbys(s *Scope, c *raftpb.Change) error {
+func (s *Scope) checkStandbys(c *raftpb.Change) error {
 	return checkEach(protect.Edits(s.st, c), func(e protect.Edit) error {
 		kept := func(key string) bool { return e.Old[key] == e.Volume.GetLabels()[key] }
 		if kept(policy.StandbyLabel) && kept(policy.IntervalLabel) && kept(policy.FailoverAfterLabel) && kept(policy.FailoverMaxAgeLabel) {

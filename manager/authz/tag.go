@@ -140,7 +140,7 @@ func writerConflict(ctx context.Context, st *state.State, svc *clusterpb.Service
 	writers := slices.DeleteFunc(claims.Users(st), func(u *clusterpb.User) bool {
 		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))
 	})
-	i := slices.IndexFunc(writers, func(u *clusterpb.User) bool { return !mayChooseCode(NewScope(st, u), svc, task) })
+	i := slices.IndexFunc(writers, func(u *clusterpb.User) bool { return !NewScope(st, u).mayChooseCode(svc, task) })
 	switch setting := privilege(st, name, task); {
 	case len(writers) == 0:
 		return "that user may no longer write the name"

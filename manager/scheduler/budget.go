@@ -74,7 +74,7 @@ func (p *preemption) affordable(tasks []*clusterpb.Task) (within []*clusterpb.Ta
 // describeBudgetLimit returns a message if a preemption budget prevents a task of the group from preempting on a node,
 // and "" otherwise. The message names the service that the budget protects.
 func (p *preemption) describeBudgetLimit(g *group, h *host) string {
-	victims, _ := blockingTasks(g, h, p.candidatesOn(h, g.priority-1))
+	victims, _ := g.blockingTasks(h, p.candidatesOn(h, g.priority-1))
 	within := p.affordable(victims)
 	for _, v := range victims {
 		if !slices.Contains(within, v) {

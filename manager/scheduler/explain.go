@@ -44,7 +44,7 @@ func (g *group) explain(rejections map[reason]int) pendingReason {
 }
 
 // oldest returns the creation time of the group's oldest task.
-func oldest(g *group) time.Time {
+func (g *group) oldest() time.Time {
 	first := g.tasks[0].GetCreatedAt().AsTime()
 	for _, t := range g.tasks[1:] {
 		if at := t.GetCreatedAt().AsTime(); at.Before(first) {

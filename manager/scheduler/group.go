@@ -125,7 +125,7 @@ func pendingGroups(s *state.State) []*group {
 	}
 	slices.SortStableFunc(groups, func(a, b *group) int {
 		return cmp.Or(cmp.Compare(b.priority, a.priority), cmp.Compare(b.failovers, a.failovers),
-			oldest(a).Compare(oldest(b)), cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
+			a.oldest().Compare(b.oldest()), cmp.Compare(a.service, b.service), cmp.Compare(a.version, b.version))
 	})
 	return groups
 }

@@ -42,8 +42,8 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 		hosts = []*host{only}
 	}
 	slices.SortFunc(hosts, func(a, b *host) int {
-		da, _ := distance(g, a)
-		db, _ := distance(g, b)
+		da, _ := g.distance(a)
+		db, _ := g.distance(b)
 		return cmp.Or(cmp.Compare(da, db), cmp.Compare(hostname(a), hostname(b)))
 	})
 	o := Obstacle{Cause: whypb.Cause_CAUSE_NO_NODE_AVAILABLE, Text: waits}
@@ -53,14 +53,14 @@ func ObstacleOf(s *state.State, t *clusterpb.Task, now time.Time) Obstacle {
 	if waits != "" {
 		o.Cause = whypb.Cause_CAUSE_VOLUME_ELSEWHERE
 	} else if len(hosts) > 0 {
-		_, o.Cause = distance(g, hosts[0])
+		_, o.Cause = g.distance(hosts[0])
 	}
 	return o
 }
 
 // distance ranks how far a node is from accepting a task of the group, and returns the cause. An unavailable node
 // with no other problem ranks closer than a full node.
-func distance(g *group, h *host) (int, whypb.Cause) {
+func (g *group) distance(h *host) (int, whypb.Cause) {
 	switch shortfall := g.capacityShortfall(h); {
 	case suitable(g, h) != "" || neighbors(g, h) != "":
 		return 4, whypb.Cause_CAUSE_NO_NODE_FITS

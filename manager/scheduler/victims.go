@@ -41,7 +41,7 @@ func (p *preemption) candidatesOn(h *host, ceiling int32) (tasks []*clusterpb.Ta
 // priority is at most the given ceiling, and respects their services' preemption budgets. The list is empty if the
 // tasks that are already stopping free enough capacity. ok is false if no set of victims frees enough capacity.
 func (p *preemption) victims(g *group, h *host, ceiling int32) (victims []*clusterpb.Task, ok bool) {
-	return blockingTasks(g, h, p.affordable(p.candidatesOn(h, ceiling)))
+	return g.blockingTasks(h, p.affordable(p.candidatesOn(h, ceiling)))
 }
 
 // fits reports whether a node would have enough capacity if tasks with a priority of at most the given ceiling were
@@ -54,7 +54,7 @@ func (p *preemption) fits(g *group, h *host, ceiling int32) bool {
 // blockingTasks returns which of the tasks must stop for a task of the group to fit. Like
 // kube-scheduler, it removes them all and then, in reverse order, puts each task back if the new
 // task still fits.
-func blockingTasks(g *group, h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
+func (g *group) blockingTasks(h *host, tasks []*clusterpb.Task) (victims []*clusterpb.Task, ok bool) {
 	defer h.without(h.stopping)()
 	restore := h.without(tasks)
 	if g.rejectionReason(h) != "" {

@@ -106,7 +106,7 @@ func (p *planner) bakeEnd() (end time.Time) {
 // isFinished reports whether every slot exists and is done, and old tasks remain only in failed slots.
 func (p *planner) isFinished() bool {
 	unfinished := func(e *clusterpb.SlotUpdate) bool {
-		if waitsOutFailures(p) { // a failure could only hold back further slots, so the last periods need not elapse
+		if p.waitsOutFailures() { // a failure could only hold back further slots, so the last periods need not elapse
 			_, released := p.pace.ReleasedAt(e)
 			return !released
 		}

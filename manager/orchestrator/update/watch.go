@@ -43,7 +43,7 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 		e.DoneAt = cmp.Or(e.GetDoneAt(), timestamppb.New(p.now))
 		return
 	}
-	if t, reason := p.failure(e, s); t != nil && !waitsOutFailures(p) {
+	if t, reason := p.failure(e, s); t != nil && !p.waitsOutFailures() {
 		p.fail(e, t, reason)
 		return
 	}
@@ -70,8 +70,8 @@ func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
 		e.RunningAt = nil
 		switch w := p.portWaitOf(t); {
 		case len(w.ports) > 0 && !w.required: // that wait ends by itself
-		case waitsOutFailures(p):
-			checkOverdue(p, e, s)
+		case p.waitsOutFailures():
+			p.checkOverdue(e, s)
 		default:
 			p.checkDeadline(e, s)
 		}
@@ -119,20 +119,20 @@ func (p *planner) objection(s slot.Slot, t *clusterpb.Task) string {
 	if reason := p.trafficFailure(); reason != "" && lifecycle.Serving(t) {
 		return reason // also with the failure action "wait", because waiting does not improve a version
 	}
-	if waitsOutFailures(p) {
+	if p.waitsOutFailures() {
 		return ""
 	}
 	return p.strands(s, t)
 }
 
 // waitsOutFailures reports whether a slot stays in progress when its new task fails, instead of being marked as failed.
-func waitsOutFailures(p *planner) bool {
+func (p *planner) waitsOutFailures() bool {
 	return p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_WAIT && !p.inCanaryPhase()
 }
 
 // checkOverdue records in a slot's progress that the slot has passed its deadline. The slot stays in progress. One
 // deadline covers all attempts, because each restart would otherwise extend the deadline.
-func checkOverdue(p *planner, e *clusterpb.SlotUpdate, s slot.Slot) {
+func (p *planner) checkOverdue(e *clusterpb.SlotUpdate, s slot.Slot) {
 	allowed := spec.ProgressDeadline(p.cfg)
 	switch end := slotStartTime(p.status, e).Add(allowed); {
 	case e.GetErr() != "":

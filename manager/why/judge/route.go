@@ -18,7 +18,7 @@ const secretNotice = 14 * 24 * time.Hour
 
 // diagnoseRoutes checks the hosts in the service's routes, and reports each host whose certificate is missing, invalid
 // or not renewed, or whose authentication server is missing.
-func diagnoseRoutes(c *Case) (found []finding) {
+func (c *Case) diagnoseRoutes() (found []finding) {
 	for h := range state.HostsOf(c.state, c.service.GetId()) {
 		f, missing := diagnoseLogin(c.state, h, c.service.GetId())
 		if !missing {

@@ -52,7 +52,7 @@ func Service(st *state.State, svc *clusterpb.Service, now time.Time) *Case {
 			c.involve(f.task.GetNodeId(), host)
 		}
 	}
-	c.findings = slices.Concat(c.findings, runFindings, c.regression(), diagnoseRoutes(c), []finding{countFinding})
+	c.findings = slices.Concat(c.findings, runFindings, c.regression(), c.diagnoseRoutes(), []finding{countFinding})
 	if c.isPublished() {
 		for n := range st.Nodes() {
 			if lifecycle.Connected(n) {

@@ -288,14 +288,14 @@ func (p partial) planClaim(want *clusterpb.DeclaredVolume) error {
 	case stack.Of(live.GetSpec()) != "" && !volume.SingleNode(live):
 		// A StatefulSet's pod created the volume before its claim existed. Change only its protection and its reclaim
 		// policy, because a sharing mode cannot be added to an existing volume.
-		next := withSettings(live, &clusterpb.DeclaredVolume{Spec: want.GetSpec()}, manualSettings(p.planner, live, want))
+		next := withSettings(live, &clusterpb.DeclaredVolume{Spec: want.GetSpec()}, p.manualSettings(live, want))
 		if reclaim := want.GetSpec().GetLabels()[kubename.ReclaimLabel]; reclaim != "" {
 			next.Spec.Labels[kubename.ReclaimLabel] = reclaim
 		}
 		if p.pausedByDeletion(live, want) {
 			next.Policy.Availability = volume.Active
 		}
-		updateVolume(p.planner, p.list(k, live, stack.Keep), live, next)
+		p.updateVolume(p.list(k, live, stack.Keep), live, next)
 		return nil
 	}
 	if kubename.IsRetained(live.GetSpec().GetLabels()) {

@@ -49,7 +49,7 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 			p.warn("%s: %s", serviceKey(s.GetSpec()), warning)
 		}
 	}
-	holdImages(p, services, heldTags(p, services, policies, time.Now()))
+	p.holdImages(services, p.heldTags(services, policies, time.Now()))
 	return joinErrors(errs)
 }
 

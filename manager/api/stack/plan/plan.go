@@ -90,7 +90,7 @@ func (p *planner) run(ctx context.Context, images service.Images) (*Plan, error)
 	var services []*nextService
 	for _, step := range []func() error{
 		p.planSource,
-		func() error { return planInputs(p) },
+		p.planInputs,
 		func() error { return checkVersions(p.before, p.request.GetBasedOn()) },
 		func() error { return p.planNetworks(want.GetNetworks()) },
 		func() error { return each(want.GetFiles(), p.planFile) },

@@ -25,7 +25,7 @@ type heldTag struct {
 
 // holdImages undoes the lookups that would move a tag against the image updates of a service. The other services with
 // that tag stay with it.
-func holdImages(p *planner, services []*nextService, held map[string]heldTag) {
+func (p *planner) holdImages(services []*nextService, held map[string]heldTag) {
 	for _, s := range services {
 		for i, latest := range s.images {
 			ref, _ := image.Parse(latest.GetImage()) // the lookup has parsed it
@@ -40,13 +40,13 @@ func holdImages(p *planner, services []*nextService, held map[string]heldTag) {
 			s.images[i] = proto.CloneOf(kept)
 			s.images[i].Image = latest.GetImage()
 			if s.live == h.by.Service && h.reason != release.Unchanged {
-				reportHold(p, s, h)
+				p.reportHold(s, h)
 			}
 		}
 	}
 }
 
-func reportHold(p *planner, s *nextService, h heldTag) {
+func (p *planner) reportHold(s *nextService, h heldTag) {
 	p.warn("%s: image %q: the service keeps its version, because %s; to move the tag now, deploy with --update-images",
 		serviceKey(s.GetSpec()), h.by.Name, h.reason)
 	if h.reason == release.Rejected {
@@ -56,7 +56,7 @@ func reportHold(p *planner, s *nextService, h heldTag) {
 
 // heldTags returns the tags to keep, by their normalized names. Image updates do not follow a built or loaded image.
 // found has the result of each service's lookups.
-func heldTags(p *planner, services []*nextService, found []service.FallbackPolicy, now time.Time) map[string]heldTag {
+func (p *planner) heldTags(services []*nextService, found []service.FallbackPolicy, now time.Time) map[string]heldTag {
 	held := make(map[string]heldTag)
 	for n, s := range services {
 		for _, i := range imageupdate.All(s.live) {
@@ -82,7 +82,7 @@ func heldTags(p *planner, services []*nextService, found []service.FallbackPolic
 }
 
 // checkSnapshotVolumes rejects a job that asks for the snapshot of a volume that no service of the stack writes to.
-func checkSnapshotVolumes(p *planner, services []*nextService) error {
+func (p *planner) checkSnapshotVolumes(services []*nextService) error {
 	specs := make([]*clusterpb.ServiceSpec, 0, len(services))
 	for _, s := range services {
 		specs = append(specs, s.GetSpec())

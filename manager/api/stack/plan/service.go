@@ -43,7 +43,7 @@ func (p *planner) planServices(all []*clusterpb.DeclaredService) (services []*ne
 	if err := joinErrors(errs); err != nil {
 		return nil, err
 	}
-	return services, checkSnapshotVolumes(p, services)
+	return services, p.checkSnapshotVolumes(services)
 }
 
 func requestsAddresses(s *clusterpb.DeclaredService) bool {
@@ -71,7 +71,7 @@ func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, er
 
 	o, next := p.list(k, live, stack.Keep), proto.CloneOf(want)
 	if exists {
-		next = reconcileService(p, o, live, want)
+		next = p.reconcileService(o, live, want)
 	}
 	if p.request.GetRemoveLogins() {
 		logins.RemoveStored(want.GetSpec(), sent)
@@ -88,7 +88,7 @@ func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, er
 
 // reconcileService is like reconcile, but ignores differences that are not drift: logins, the autoscaler's replica
 // count, and an autoscaling policy that the stack has never declared.
-func reconcileService(p *planner, o *controlpb.PlannedObject, svc *clusterpb.Service, declared *clusterpb.DeclaredService) *clusterpb.DeclaredService {
+func (p *planner) reconcileService(o *controlpb.PlannedObject, svc *clusterpb.Service, declared *clusterpb.DeclaredService) *clusterpb.DeclaredService {
 	bare := func(s *clusterpb.DeclaredService) *clusterpb.DeclaredService {
 		return proto.CloneOf(credential.Redact(s))
 	}

@@ -31,7 +31,7 @@ func (p *planner) planSource() error {
 
 // planInputs adds the request's inputs to the next revision, and warns about the inputs that a deploy omits. A request
 // without inputs, such as the dashboard's, keeps those of the current revision.
-func planInputs(p *planner) error {
+func (p *planner) planInputs() error {
 	previous, next := p.base.GetInputs(), p.request.GetInputs()
 	if proto.Size(next) > stackplan.MaxSource {
 		return errtext.Invalidf("the list of inputs of stack %s is larger than %d KiB", p.request.GetStack(), stackplan.MaxSource>>10)

@@ -50,14 +50,14 @@ func (p *planner) planVolume(want *clusterpb.DeclaredVolume) error {
 			k, fieldNames(differs), errdefs.ErrFailedPrecondition)
 	}
 	base := cmp.Or(find(p.base.GetObjects().GetVolumes(), volumeKey, k), live)
-	from, to, manual := mutableFields(base, v), mutableFields(want, v), manualSettings(p, v, want)
+	from, to, manual := mutableFields(base, v), mutableFields(want, v), p.manualSettings(v, want)
 	for _, s := range []*clusterpb.VolumeSpec{from.GetSpec(), to.GetSpec()} {
 		s.Labels = policy.Replace(s.GetLabels(), policy.Settings(s.GetLabels(), manual))
 	}
 	next := reconcile(p, o, from, mutableFields(live, v), to)
-	scope, err := nextScope(p, v, want)
+	scope, err := p.nextScope(v, want)
 	next.Policy.Scope = scope
-	updateVolume(p, o, v, next)
+	p.updateVolume(o, v, next)
 	return err
 }
 
@@ -73,9 +73,9 @@ func (p *planner) planAdopted(o *controlpb.PlannedObject, v *clusterpb.Volume, w
 	if base == nil || v.GetVersion() == 0 || v.GetCreatedAt().AsTime().After(p.base.GetCreatedAt().AsTime()) {
 		base = live // no deploy has written to this volume
 	}
-	manual := manualSettings(p, v, want)
+	manual := p.manualSettings(v, want)
 	next := reconcile(p, o, withSettings(v, base, manual), mutableFields(live, v), withSettings(v, want, manual))
-	scope, err := nextScope(p, v, want)
+	scope, err := p.nextScope(v, want)
 	if next.Policy.Scope = scope; err != nil {
 		p.warn("%s keeps its scope: %s", k, errtext.Line(err))
 	}
@@ -83,12 +83,12 @@ func (p *planner) planAdopted(o *controlpb.PlannedObject, v *clusterpb.Volume, w
 	if ignored = slices.DeleteFunc(ignored, func(c *controlpb.FieldChange) bool { return c.GetTo() == "" }); len(ignored) > 0 {
 		p.warn("%s existed before the stack, so these settings are ignored: %s", k, fieldNames(ignored))
 	}
-	updateVolume(p, o, v, next)
+	p.updateVolume(o, v, next)
 }
 
 // nextScope returns the scope that a declaration gives to v. A scope that no declaration has set is kept. With an error,
 // it returns the current scope.
-func nextScope(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) (clusterpb.VolumePolicy_Scope, error) {
+func (p *planner) nextScope(v *clusterpb.Volume, want *clusterpb.DeclaredVolume) (clusterpb.VolumePolicy_Scope, error) {
 	current, next := v.GetPolicy().GetScope(), want.GetPolicy().GetScope()
 	base := find(p.base.GetObjects().GetVolumes(), volumeKey, volumeKey(want.GetSpec()))
 	if next == current || cmp.Or(next, base.GetPolicy().GetScope()) == clusterpb.VolumePolicy_SCOPE_UNSPECIFIED {
@@ -102,17 +102,17 @@ func nextScope(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) 
 
 // manualSettings returns the backup and standby settings of v that neither the previous nor the new declaration has.
 // They are not drift, so that a deploy never ends the backups that a user has enabled with "volume update".
-func manualSettings(p *planner, v *clusterpb.Volume, want *clusterpb.DeclaredVolume) map[string]string {
+func (p *planner) manualSettings(v *clusterpb.Volume, want *clusterpb.DeclaredVolume) map[string]string {
 	base := find(p.base.GetObjects().GetVolumes(), volumeKey, volumeKey(want.GetSpec()))
 	manual := policy.Settings(v.GetSpec().GetLabels())
-	for label := range policy.Settings(base.GetSpec().GetLabels(), storedClaimSettings(p, want), want.GetSpec().GetLabels()) {
+	for label := range policy.Settings(base.GetSpec().GetLabels(), p.storedClaimSettings(want), want.GetSpec().GetLabels()) {
 		delete(manual, label)
 	}
 	return manual
 }
 
 // storedClaimSettings returns the settings of a volume's PersistentVolumeClaim before the write, if it has a claim.
-func storedClaimSettings(p *planner, v *clusterpb.DeclaredVolume) map[string]string {
+func (p *planner) storedClaimSettings(v *clusterpb.DeclaredVolume) map[string]string {
 	resource, name, _ := strings.Cut(kubename.Owner(v.GetSpec().GetLabels()), "/")
 	stored, _ := state.Document(p.before, state.DocumentID(p.request.GetStack(), &clusterpb.Document{Resource: resource, Name: name}))
 	var claim struct {
@@ -132,7 +132,7 @@ func withSettings(v *clusterpb.Volume, d *clusterpb.DeclaredVolume, manual map[s
 }
 
 // updateVolume gives v the mutable fields of next.
-func updateVolume(p *planner, o *controlpb.PlannedObject, v *clusterpb.Volume, next *clusterpb.DeclaredVolume) {
+func (p *planner) updateVolume(o *controlpb.PlannedObject, v *clusterpb.Volume, next *clusterpb.DeclaredVolume) {
 	p.warnings = append(p.warnings, protect.Warnings(p.before, &clusterpb.VolumeSpec{Name: v.GetId(), Labels: next.GetSpec().GetLabels()})...)
 	if o.Fields = fields.Diff(mutableFields(&clusterpb.DeclaredVolume{Spec: v.GetSpec()}, v), next); len(o.GetFields()) == 0 {
 		return

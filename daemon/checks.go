@@ -35,7 +35,7 @@ const listenerPeriod = 2 * time.Second
 
 // hostChecks returns the checks that run with or without a cluster.
 func (r *runtime) hostChecks() []trouble.Check {
-	return slices.Concat(storageChecks(r), r.host.Checks(), []trouble.Check{
+	return slices.Concat(r.storageChecks(), r.host.Checks(), []trouble.Check{
 		{Name: "containerd", Look: r.checkContainerd, Cause: whypb.Cause_CAUSE_CONTAINERD_HUNG},
 		{Name: "state directory", Look: r.checkWritable, Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE},
 		{Name: "run directory", Look: r.sock.condition, Cause: whypb.Cause_CAUSE_SOCKET_LOST},

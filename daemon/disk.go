@@ -38,7 +38,7 @@ func newDiskWatch(r *runtime) *diskwatch.Watch {
 }
 
 // storageChecks returns the checks of the state directory that only read results from memory.
-func storageChecks(r *runtime) (checks []trouble.Check) {
+func (r *runtime) storageChecks() (checks []trouble.Check) {
 	if r.managed != nil {
 		checks = append(checks, trouble.Check{Name: "containerd", Look: r.managed.Damage, Cause: whypb.Cause_CAUSE_CONTAINERD_DAMAGED, Before: trouble.Status})
 	}

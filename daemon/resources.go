@@ -42,7 +42,7 @@ func (r *runtime) victim(ctx context.Context, id string) finding.Victim {
 
 // tuneHost keeps the containers' common memory limit current until ctx is done. It raises nf_conntrack_max only once,
 // so that an administrator's later change remains.
-func tuneHost(ctx context.Context, r *runtime) error {
+func (r *runtime) tuneHost(ctx context.Context) error {
 	w := r.hostWatch
 	var raised, failed bool
 	for running := true; running; running = wait.Sleep(ctx, wait.UntilTick(hostwatch.Period)) {

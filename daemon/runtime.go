@@ -209,7 +209,7 @@ func (r *runtime) run(ctx context.Context) error {
 	g.Go(func() error { return r.host.Run(ctx) })
 	g.Go(func() error { return r.diskWatch.Run(ctx) })
 	g.Go(func() error { return volumes.Local{Store: r.volumes}.RunAnonymous(ctx, r.log.With("part", "volumes")) })
-	g.Go(func() error { return tuneHost(ctx, r) })
+	g.Go(func() error { return r.tuneHost(ctx) })
 	g.Go(func() error {
 		defer stop()
 		var tests sync.WaitGroup

@@ -60,7 +60,7 @@ func (a auditCluster) Report(note *eventspb.Note) {
 
 // auditServer returns the server for the node's audit log. A manager lists its peers from the raft
 // membership, because its state may be empty after a restart without a quorum.
-func auditServer(m *member) *auditlog.Server {
+func (m *member) auditServer() *auditlog.Server {
 	s := &auditlog.Server{Log: m.node.audit.Log, Self: m.identity().NodeID}
 	if m.store != nil {
 		s.Managers = func() map[string]string {

@@ -136,7 +136,7 @@ func (c *candidate) connector() connect.Connector {
 	if c.member != nil {
 		return c.member.connect
 	}
-	return connectAs(c.node, c.credentials)
+	return c.node.connectAs(c.credentials)
 }
 
 // managers returns the control addresses of the managers that a joining node can call.

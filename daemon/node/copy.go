@@ -30,11 +30,11 @@ func copyError(s address.Settings, id mtls.Identity) error {
 
 // originalResponds reports whether another host is the original node. That is the case if this host does not have the
 // node's address, and the host at that address authenticates as the node.
-func originalResponds(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) bool {
+func (n *Node) originalResponds(ctx context.Context, s address.Settings, credentials *mtls.Credentials) bool {
 	if h, err := n.cfg.Network.Host(); err != nil || !h.Lost(s) {
 		return false
 	}
-	conn, err := connectAs(n, credentials).Node(credentials.Identity.NodeID, s.Advertise.String())
+	conn, err := n.connectAs(credentials).Node(credentials.Identity.NodeID, s.Advertise.String())
 	if err != nil {
 		return false
 	}
@@ -43,15 +43,15 @@ func originalResponds(ctx context.Context, n *Node, s address.Settings, credenti
 }
 
 // connectAs returns a Connector for calling other nodes while no member is running.
-func connectAs(n *Node, credentials *mtls.Credentials) connect.Connector {
+func (n *Node) connectAs(credentials *mtls.Credentials) connect.Connector {
 	return connect.Connector{Dial: n.cfg.Network.Dial, Credentials: func() *mtls.Credentials { return credentials }, LinkSlack: n.cfg.linkSlack()}
 }
 
 // rejectCopy returns an errCopy if this host is a copy. It notifies the cluster and records the
 // result on disk, because a copy must not take over when the original is briefly unavailable.
-func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) error {
+func (n *Node) rejectCopy(ctx context.Context, s address.Settings, credentials *mtls.Credentials) error {
 	if !s.Copy {
-		if !originalResponds(ctx, n, s, credentials) {
+		if !n.originalResponds(ctx, s, credentials) {
 			return nil
 		}
 		s.Copy = true
@@ -59,7 +59,7 @@ func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 		defer cancel()
 		managers := func() []string { return slices.Concat([]string{s.Advertise.String()}, s.Managers) }
 		report := reportHalt(event.Copied, "host "+n.cfg.Name+" has a copy of its state directory, and has halted")
-		if err := errors.Join(s.Save(n.cfg.StateDir), connectAs(n, credentials).AskAny(ctx, managers, report)); err != nil {
+		if err := errors.Join(s.Save(n.cfg.StateDir), n.connectAs(credentials).AskAny(ctx, managers, report)); err != nil {
 			n.log.WarnContext(ctx, "error while halting", "err", err)
 		}
 	}
@@ -69,7 +69,7 @@ func rejectCopy(ctx context.Context, n *Node, s address.Settings, credentials *m
 // haltCopy halts a member that turns out to be a copy: the original was unavailable at startup but responds now. It
 // reports whether the member halted. haltCopy repeats the check after closing the control port. A router may forward
 // the node's address to this host, so the first response may have come from this member itself.
-func haltCopy(ctx context.Context, m *member) bool {
+func (m *member) haltCopy(ctx context.Context) bool {
 	n := m.node
 	end, err := n.begin(ctx)
 	if err != nil {
@@ -80,7 +80,7 @@ func haltCopy(ctx context.Context, m *member) bool {
 		return false
 	}
 	_, err = n.restart(ctx, m, func(ctx context.Context) (none *member, _ error) {
-		rejection := rejectCopy(ctx, n, m.settings, m.holder.Current())
+		rejection := n.rejectCopy(ctx, m.settings, m.holder.Current())
 		if rejection == nil {
 			return m.startAgain(ctx)
 		}

@@ -15,7 +15,7 @@ import (
 func AskEndpoints(ctx context.Context, n *Node, do func(context.Context, dispatchpb.EndpointServiceClient) error) error {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
-	m, err := settledMember(ctx, n)
+	m, err := n.settledMember(ctx)
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func AskEndpoints(ctx context.Context, n *Node, do func(context.Context, dispatc
 
 // settledMember returns the member (the node's cluster components). If no member is running, it first waits for a start
 // or a change of role to finish.
-func settledMember(ctx context.Context, n *Node) (*member, error) {
+func (n *Node) settledMember(ctx context.Context) (*member, error) {
 	if m := n.member.Load(); m != nil {
 		return m, nil
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 // finderServer returns the server that resolves the names given to exec, cp, attach and similar commands.
-func finderServer(m *member, nodes why.Nodes) insidepb.FinderServiceServer {
-	local := standaloneFinder{finder(m), m.node.cfg.Standalone, m.identity().NodeID, containerServer(m), memberNames{m}}
+func (m *member) finderServer(nodes why.Nodes) insidepb.FinderServiceServer {
+	local := standaloneFinder{m.finder(), m.node.cfg.Standalone, m.identity().NodeID, m.containerServer(), memberNames{m}}
 	if m.store == nil {
 		return local
 	}
@@ -41,7 +41,7 @@ func (f managerFinder) FindContainer(ctx context.Context, r *insidepb.FindContai
 }
 
 // finder resolves task and image names from this node's local state.
-func finder(m *member) inside.Finder {
+func (m *member) finder() inside.Finder {
 	if m.store == nil {
 		return inside.Finder{
 			Tasks: m.inside.Tasks, Scope: " on this worker, which can access only its own tasks",
@@ -49,7 +49,7 @@ func finder(m *member) inside.Finder {
 		}
 	}
 	return inside.Finder{
-		Tasks: func() iter.Seq[*clusterpb.Task] { return knownTasks(m) },
+		Tasks: m.knownTasks,
 		Hostname: func(nodeID string) string {
 			n, ok := m.store.State().Node(nodeID)
 			if !ok && nodeID == m.identity().NodeID {
@@ -74,7 +74,7 @@ func finder(m *member) inside.Finder {
 
 // knownTasks yields the tasks in a manager's state. A manager that starts without a quorum cannot apply its log. While
 // there is no leader, knownTasks therefore also yields the tasks that this node's worker runs.
-func knownTasks(m *member) iter.Seq[*clusterpb.Task] {
+func (m *member) knownTasks() iter.Seq[*clusterpb.Task] {
 	now := m.store.State()
 	if leader, _ := m.store.Leader(); leader != "" {
 		return now.Tasks()

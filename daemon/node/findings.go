@@ -25,7 +25,7 @@ import (
 const disconnectedLimit = 10 * time.Second
 
 // startChecks starts the checks that run with or without a membership.
-func startChecks(ctx context.Context, n *Node) (stop func()) {
+func (n *Node) startChecks(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	for _, w := range []*trouble.Watch{n.cfg.Troubles, n.isolation} {
@@ -38,7 +38,7 @@ func startChecks(ctx context.Context, n *Node) (stop func()) {
 }
 
 // memberChecks returns the checks of a member's cluster components.
-func memberChecks(m *member) *trouble.Watch {
+func (m *member) memberChecks() *trouble.Watch {
 	check := func(name string, cause whypb.Cause, look func(context.Context) error) trouble.Check {
 		return trouble.Check{Name: name, Look: look, Cause: cause, Warning: true, Before: trouble.Doctor}
 	}
@@ -68,15 +68,15 @@ func failOn(warnings func() []string) func(context.Context) error {
 // it would arrive only when it is outdated.
 func newIsolationWatch(n *Node) *trouble.Watch {
 	return trouble.New(n.log, trouble.Check{Name: "cluster", Before: trouble.Status, Look: func(ctx context.Context) error {
-		if cause, err := checkMembership(ctx, n); err != nil {
-			return &finding.Error{Cause: cause, Text: err.Error() + blockedWriters(n.member.Load())}
+		if cause, err := n.checkMembership(ctx); err != nil {
+			return &finding.Error{Cause: cause, Text: err.Error() + n.member.Load().blockedWriters()}
 		}
 		return nil
 	}})
 }
 
 // blockedWriters returns a suffix that names a volume whose writers need a leader, or "". m may be nil.
-func blockedWriters(m *member) string {
+func (m *member) blockedWriters() string {
 	if m == nil {
 		return ""
 	}
@@ -89,7 +89,7 @@ func blockedWriters(m *member) string {
 	return ""
 }
 
-func checkMembership(ctx context.Context, n *Node) (whypb.Cause, error) {
+func (n *Node) checkMembership(ctx context.Context) (whypb.Cause, error) {
 	m, halt := n.member.Load(), n.halted.err()
 	switch {
 	case call.IsLocked(halt):
@@ -113,12 +113,12 @@ func checkMembership(ctx context.Context, n *Node) (whypb.Cause, error) {
 }
 
 // failuresOf returns all of the node's failures, after it has repeated the checks for an occasion.
-func failuresOf(ctx context.Context, n *Node, o trouble.Occasion) []trouble.Failure {
+func (n *Node) failuresOf(ctx context.Context, o trouble.Occasion) []trouble.Failure {
 	n.cfg.Troubles.Recheck(ctx, o)
 	return slices.Concat(n.cfg.Troubles.Failures(), n.isolation.Recheck(ctx, trouble.Status))
 }
 
-func findingsOf(n *Node, failures []trouble.Failure) []*clusterpb.Finding {
+func (n *Node) findingsOf(failures []trouble.Failure) []*clusterpb.Finding {
 	var nodeID string
 	if m := n.member.Load(); m != nil {
 		nodeID = m.identity().NodeID
@@ -128,7 +128,7 @@ func findingsOf(n *Node, failures []trouble.Failure) []*clusterpb.Finding {
 
 // surveyedFindings returns the findings about a manager that come from the survey of all managers. The other findings
 // about it in the cluster's list are older copies of its own.
-func surveyedFindings(ctx context.Context, m *member) []*clusterpb.Finding {
+func (m *member) surveyedFindings(ctx context.Context) []*clusterpb.Finding {
 	if m.manager == nil {
 		return nil
 	}
@@ -149,14 +149,14 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 	var probed []*whypb.Finding
 	var surveyed []*clusterpb.Finding
 	if m := l.Node.member.Load(); m != nil {
-		if resp.Differences, probed, err = diagnosisServer(m).Diagnose(ctx); err != nil {
+		if resp.Differences, probed, err = m.diagnosisServer().Diagnose(ctx); err != nil {
 			return nil, err
 		}
 		resp.Notes = m.settings.Exposure(l.Node.cfg.GossipPort)
-		surveyed = surveyedFindings(ctx, m)
+		surveyed = m.surveyedFindings(ctx)
 		resp.AppliedIndex, resp.Repairs = m.machine.Plane.Index(), m.machine.Plane.Repairs()
 	}
-	failures := failuresOf(ctx, l.Node, trouble.Any)
+	failures := l.Node.failuresOf(ctx, trouble.Any)
 	isListed := func(p *whypb.Finding) bool {
 		return slices.ContainsFunc(failures, func(f trouble.Failure) bool { return f.Covers(p) })
 	}
@@ -165,8 +165,8 @@ func (l *Local) Diagnose(ctx context.Context, _ *nodepb.DiagnoseRequest) (resp *
 			Cause: p.GetCause(), Text: p.GetText(), Commands: p.GetCommands(), PeerID: p.GetPeerId(),
 		}})
 	}
-	own := findingsOf(l.Node, failures)
-	markSilenced(ctx, l.Node, own)
+	own := l.Node.findingsOf(failures)
+	l.Node.markSilenced(ctx, own)
 	resp.Details = slices.Concat(own, surveyed)
 	for _, f := range resp.GetDetails() {
 		resp.Findings = append(resp.Findings, f.GetCause())

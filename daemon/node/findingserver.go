@@ -21,6 +21,6 @@ func (s findingServer) ListFindings(ctx context.Context, r *whypb.ListFindingsRe
 		return m.manager.Findings().ListFindings(ctx, r)
 	}
 	status, err := s.local.GetStatus(ctx, &nodepb.GetStatusRequest{})
-	markSilenced(ctx, s.node, status.GetFindings())
+	s.node.markSilenced(ctx, status.GetFindings())
 	return &whypb.ListFindingsResponse{Findings: status.GetFindings(), NodeOnly: true}, err
 }

@@ -51,7 +51,7 @@ func (k *kubeCertificate) get(ctx context.Context, m *member, fallback *tls.Cert
 		return k.current
 	}
 	cluster := proto.CloneOf(st.Cluster())
-	proto.Merge(cluster, &clusterpb.Cluster{Spec: &clusterpb.ClusterSpec{TlsSans: kubeNames(m)}})
+	proto.Merge(cluster, &clusterpb.Cluster{Spec: &clusterpb.ClusterSpec{TlsSans: m.kubeNames()}})
 	authority := ca.AuthorityOf(cluster, st.Secrets()).Via(ca.Client{Dial: m.node.cfg.Network.Dial, Credentials: m.holder.Current})
 	// Other clients share the result, so this client must not cancel the request.
 	issued, err := authority.Issue(context.WithoutCancel(ctx), m.identity().NodeID, role.Manager)
@@ -68,7 +68,7 @@ func (k *kubeCertificate) get(ctx context.Context, m *member, fallback *tls.Cert
 	return k.current
 }
 
-func kubeNames(m *member) []string {
+func (m *member) kubeNames() []string {
 	names := []string{
 		"kubernetes", "kubernetes.default", "kubernetes.default.svc", kubename.Host("default", "kubernetes"), kubename.APIAddress,
 		"localhost", "127.0.0.1", "::1", m.settings.Advertise.Addr().String(),

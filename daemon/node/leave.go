@@ -42,26 +42,26 @@ func (n *Node) leave(ctx context.Context, force bool) error {
 		return call.WithReason(fmt.Errorf("this node is in no cluster: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	// Collect the warnings for the log, because some clients, such as Docker's CLI, do not call PreviewLeave.
-	warnings, _ := volumeWarnings(n)
+	warnings, _ := n.volumeWarnings()
 	if err := n.prepareLeave(ctx, m, force); err != nil {
 		return err
 	}
-	for _, warning := range append(standbyWarnings(ctx, n), warnings...) {
+	for _, warning := range append(n.standbyWarnings(ctx), warnings...) {
 		n.log.WarnContext(ctx, "leaving the cluster with data on this node", "detail", warning)
 	}
 	n.member.Store(nil)
 	ctx = context.WithoutCancel(ctx) // do not stop halfway through leaving
-	return errors.Join(m.stop(), removeContainers(ctx, m.machine), m.machine.Plane.Remove(ctx), endRehearsal(m), n.cfg.wipe())
+	return errors.Join(m.stop(), removeContainers(ctx, m.machine), m.machine.Plane.Remove(ctx), m.endRehearsal(), n.cfg.wipe())
 }
 
 // PreviewLeave lists the standbys and the volumes with data on this node, and the volumes' services.
 func (l *Local) PreviewLeave(ctx context.Context, _ *nodepb.PreviewLeaveRequest) (*nodepb.PreviewLeaveResponse, error) {
-	warnings, err := volumeWarnings(l.Node)
-	return &nodepb.PreviewLeaveResponse{Warnings: append(standbyWarnings(ctx, l.Node), warnings...)}, err
+	warnings, err := l.Node.volumeWarnings()
+	return &nodepb.PreviewLeaveResponse{Warnings: append(l.Node.standbyWarnings(ctx), warnings...)}, err
 }
 
 // standbyWarnings names the standbys that stay on the disk.
-func standbyWarnings(ctx context.Context, n *Node) (warnings []string) {
+func (n *Node) standbyWarnings(ctx context.Context) (warnings []string) {
 	if n.member.Load() == nil && n.halted.err() == nil {
 		return nil
 	}
@@ -79,7 +79,7 @@ func standbyWarnings(ctx context.Context, n *Node) (warnings []string) {
 
 // volumeWarnings returns the warnings for PreviewLeave. It uses only local information, because the node may be
 // partitioned or halted.
-func volumeWarnings(n *Node) ([]string, error) {
+func (n *Node) volumeWarnings() ([]string, error) {
 	m := n.member.Load()
 	if m == nil && n.halted.err() == nil {
 		return nil, nil
@@ -90,7 +90,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 	}
 	var names []string
 	for _, v := range stored {
-		if volume.HasData(v) && !belongsToRehearsal(m, v) {
+		if volume.HasData(v) && !m.belongsToRehearsal(v) {
 			names = append(names, v.GetSpec().GetName())
 		}
 	}
@@ -98,7 +98,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 	if m == nil || len(names) == 0 {
 		return volume.LeftBehind(hostname, names, nil), nil
 	}
-	warnings := volume.LeftBehind(hostname, names, volumeUsers(m, hostname))
+	warnings := volume.LeftBehind(hostname, names, m.volumeUsers(hostname))
 	if m.store != nil && isOnlyMember(m.store) { // the cluster ceases to exist, so no service will wait for the volumes
 		return warnings, nil
 	}
@@ -107,7 +107,7 @@ func volumeWarnings(n *Node) ([]string, error) {
 }
 
 // volumeUsers maps volume names to services. On a worker, the result covers only the worker's own tasks.
-func volumeUsers(m *member, hostname string) map[string][]string {
+func (m *member) volumeUsers(hostname string) map[string][]string {
 	if m.store != nil {
 		return m.store.State().VolumeUsers()
 	}
@@ -123,7 +123,7 @@ func volumeUsers(m *member, hostname string) map[string][]string {
 
 // prepareLeave prepares the cluster for this node's departure.
 func (n *Node) prepareLeave(ctx context.Context, m *member, force bool) error {
-	if originalResponds(ctx, n, m.settings, m.holder.Current()) { // this host is a copy that has not halted yet
+	if n.originalResponds(ctx, m.settings, m.holder.Current()) { // this host is a copy that has not halted yet
 		if !force {
 			return copyError(m.settings, m.identity())
 		}

@@ -102,9 +102,9 @@ func (n socket) toCluster(srv any, stream grpc.ServerStream) error {
 		return err
 	}
 	if m == nil {
-		return routeWithoutMember(stream.Context(), n.Node)(srv, stream)
+		return n.routeWithoutMember(stream.Context())(srv, stream)
 	}
-	handler := route(m, errdefs.ErrFailedPrecondition)
+	handler := m.route(errdefs.ErrFailedPrecondition)
 	if m.manager == nil {
 		handler = m.uplink.Handler(handler)
 	}
@@ -146,7 +146,7 @@ func (l *Local) GetStatus(ctx context.Context, _ *nodepb.GetStatusRequest) (*nod
 		Version: l.Node.cfg.Version,
 	}
 	m, err := l.Node.member.Await(ctx)
-	resp.Findings = findingsOf(l.Node, failuresOf(ctx, l.Node, trouble.Status))
+	resp.Findings = l.Node.findingsOf(l.Node.failuresOf(ctx, trouble.Status))
 	for _, f := range resp.GetFindings() {
 		resp.Warnings = append(resp.Warnings, f.GetCause())
 	}
@@ -185,7 +185,7 @@ func (l *Local) JoinCluster(ctx context.Context, r *nodepb.JoinClusterRequest) (
 
 // MoveNode changes this member's advertised address.
 func (l *Local) MoveNode(ctx context.Context, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
-	return move(ctx, l.Node, r)
+	return l.Node.move(ctx, r)
 }
 
 // LeaveCluster stops this node's tasks and deletes its cluster state.

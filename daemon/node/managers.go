@@ -60,7 +60,7 @@ func ImageUsers(ctx context.Context, n *Node, r *dispatchpb.FindImageUsersReques
 		// A halted node returns its halt reason. Otherwise the node is in no cluster, so the image has no users.
 		return nil, n.halted.err()
 	}
-	err = queryInventory(ctx, m, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+	err = m.queryInventory(ctx, inventoryTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		users, err = c.FindImageUsers(ctx, r)
 		return err
 	})
@@ -79,7 +79,7 @@ func FindVolumeData(ctx context.Context, n *Node, names []string) (remote []*dis
 	if m.isOffline() {
 		return nil, errOffline
 	}
-	err = queryInventory(ctx, m, volumeDataTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) error {
+	err = m.queryInventory(ctx, volumeDataTimeout, func(ctx context.Context, c dispatchpb.InventoryServiceClient) error {
 		r, err := c.FindVolumeData(ctx, &dispatchpb.FindVolumeDataRequest{Names: names})
 		remote = r.GetVolumes()
 		return err
@@ -99,14 +99,14 @@ func FetchFile(ctx context.Context, n *Node, r *dispatchpb.FetchFileRequest) (go
 		// Add twice the secret driver's timeout, because each manager gets only half of the remaining time.
 		limit += 2 * file.DriverTimeout
 	}
-	err = queryInventory(ctx, m, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
+	err = m.queryInventory(ctx, limit, func(ctx context.Context, c dispatchpb.InventoryServiceClient) (err error) {
 		got, err = c.FetchFile(ctx, r)
 		return err
 	})
 	return got, err
 }
 
-func queryInventory(ctx context.Context, m *member, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
+func (m *member) queryInventory(ctx context.Context, limit time.Duration, call func(context.Context, dispatchpb.InventoryServiceClient) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no response within %s: %w", limit, errdefs.ErrUnavailable))
 	defer cancel()
 	return m.callManager(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {

@@ -178,8 +178,8 @@ func (m *member) assembleManager(ctx context.Context) error {
 		Gossip: m.gossip.view,
 		Log:    m.log,
 
-		Diagnoser:    &why.Manager{Store: m.store, Nodes: nodeClient(m)},
-		NodeFindings: func() []*clusterpb.Finding { return findingsOf(m.node, m.node.cfg.Troubles.Failures()) },
+		Diagnoser:    &why.Manager{Store: m.store, Nodes: m.nodeClient()},
+		NodeFindings: func() []*clusterpb.Finding { return m.node.findingsOf(m.node.cfg.Troubles.Failures()) },
 		Hostname:     m.node.cfg.Name,
 		Version:      m.node.cfg.Version,
 		PluginDir:    m.node.cfg.PluginDir,
@@ -240,14 +240,14 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.inside.Run(gctx) })
 	g.Go(func() error { return m.guard.run(gctx) })
 	g.Go(func() error { return m.machine.Run(gctx) })
-	g.Go(func() error { return m.node.cfg.Troubles.Attach(gctx, m.machine.Troubles, memberChecks(m)) })
+	g.Go(func() error { return m.node.cfg.Troubles.Attach(gctx, m.machine.Troubles, m.memberChecks()) })
 	g.Go(func() error { return m.machine.Plane.Run(gctx) })
-	g.Go(func() error { return diagnosisServer(m).RepeatProbes(gctx, passiveEvidence(m)) })
+	g.Go(func() error { return m.diagnosisServer().RepeatProbes(gctx, m.passiveEvidence()) })
 	if m.node.cfg.KeepStats {
 		g.Go(func() error { return m.stats.Run(gctx) })
 	}
 	if exporter := m.node.cfg.Metrics; exporter != nil {
-		g.Go(func() error { return exporter.Export(gctx, metricsSource(m)) })
+		g.Go(func() error { return exporter.Export(gctx, m.metricsSource()) })
 	}
 	// Stop the manager only after the worker, because the manager may have to record the worker's graceful disconnect.
 	managing, resign := context.WithCancel(context.WithoutCancel(gctx))
@@ -348,7 +348,7 @@ func (m *member) isManager() bool { return m.identity().Role == clusterpb.NodeRo
 func (m *member) condition() error { return m.holder.Current().Check(time.Now()) }
 
 // metricsSource returns the source of /metrics for a member's components.
-func metricsSource(m *member) metrics.Member {
+func (m *member) metricsSource() metrics.Member {
 	e := metrics.Member{Name: m.node.cfg.Name, Version: m.node.cfg.Version, Credentials: m.holder.Current}
 	e.Figures = func() metrics.Figures {
 		failures := m.node.cfg.Troubles.Failures()
@@ -357,7 +357,7 @@ func metricsSource(m *member) metrics.Member {
 			Troubles: len(conditions), Warnings: len(warnings), Unrecorded: m.worker.Unrecorded(),
 			MeshIndex: m.machine.Plane.Index(), MeshRepairs: m.machine.Plane.Repairs(), MeshSyncs: m.machine.MeshSyncs(),
 			DNS: m.machine.DNSStats(), Tasks: m.stats.Running(),
-			Findings: findingsOf(m.node, slices.Concat(failures, m.node.isolation.Failures())),
+			Findings: m.node.findingsOf(slices.Concat(failures, m.node.isolation.Failures())),
 		}
 		if m.machine.Proxy != nil {
 			f.Routes = m.machine.Proxy.Stats()

@@ -20,7 +20,7 @@ import (
 
 // move changes the member's advertised address to another address of its host. Tasks and their connections survive, as
 // they do across a daemon restart. On failure the member is unchanged.
-func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
+func (n *Node) move(ctx context.Context, r *nodepb.MoveNodeRequest) (*nodepb.MoveNodeResponse, error) {
 	end, err := n.begin(ctx)
 	if err != nil {
 		return nil, err
@@ -31,19 +31,19 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 		return nil, call.WithReason(fmt.Errorf("this node is in no cluster: it has no advertised address to change: %w", errdefs.ErrFailedPrecondition), call.ReasonNoCluster)
 	}
 	old := m.settings
-	next, err := settingsAfterMove(m, r)
+	next, err := m.settingsAfterMove(r)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkMove(m, next, r); err != nil {
+	if err := m.checkMove(next, r); err != nil {
 		return nil, err
 	}
-	if originalResponds(ctx, n, old, m.holder.Current()) {
+	if n.originalResponds(ctx, old, m.holder.Current()) {
 		return nil, copyError(old, m.identity())
 	}
 	n.log.InfoContext(ctx, "changing this node's address", "from", old.Advertise, "to", next.Advertise, "data_path", next.DataPath)
 	again, err := n.restart(ctx, m, func(ctx context.Context) (*member, error) {
-		return startAtNewAddress(ctx, n, next, m.holder.Current())
+		return n.startAtNewAddress(ctx, next, m.holder.Current())
 	})
 	if err != nil {
 		return nil, fmt.Errorf("this node keeps the address %s: %w", old.Advertise, err)
@@ -53,7 +53,7 @@ func move(ctx context.Context, n *Node, r *nodepb.MoveNodeRequest) (*nodepb.Move
 }
 
 // checkMove rejects a move to or from loopback that would make the node unreachable.
-func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) error {
+func (m *member) checkMove(next address.Settings, r *nodepb.MoveNodeRequest) error {
 	if r.GetListenAddr() == "" && next.Listen.Addr().IsLoopback() && next.Advertise.Addr() != next.Listen.Addr() {
 		return fmt.Errorf("this node listens on %s only: also change the listen address with --listen-addr: %w", next.Listen, errdefs.ErrInvalidArgument)
 	}
@@ -64,7 +64,7 @@ func checkMove(m *member, next address.Settings, r *nodepb.MoveNodeRequest) erro
 }
 
 // settingsAfterMove returns the settings of the member at its new address.
-func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Settings, err error) {
+func (m *member) settingsAfterMove(r *nodepb.MoveNodeRequest) (next address.Settings, err error) {
 	h, err := m.node.cfg.Network.Host()
 	if err != nil {
 		return next, err
@@ -96,7 +96,7 @@ func settingsAfterMove(m *member, r *nodepb.MoveNodeRequest) (next address.Setti
 }
 
 // startAtNewAddress starts the member at its new address and registers that address with the cluster.
-func startAtNewAddress(ctx context.Context, n *Node, s address.Settings, credentials *mtls.Credentials) (*member, error) {
+func (n *Node) startAtNewAddress(ctx context.Context, s address.Settings, credentials *mtls.Credentials) (*member, error) {
 	m, err := n.startMember(ctx, s, credentials, origin{})
 	if err != nil {
 		return nil, err
@@ -143,17 +143,17 @@ func (w *addressWatch) check(ctx context.Context) time.Duration {
 	if err != nil || !h.Lost(m.settings) {
 		return addressPeriod
 	}
-	if originalResponds(ctx, w.node, m.settings, m.holder.Current()) {
-		if !haltCopy(ctx, m) {
+	if w.node.originalResponds(ctx, m.settings, m.holder.Current()) {
+		if !m.haltCopy(ctx) {
 			return moveRetry
 		}
 		return addressPeriod
 	}
-	if w.seen, _ = h.Successor(m.settings); !w.seen.IsValid() || w.seen != before || !canAnnounce(ctx, m) {
+	if w.seen, _ = h.Successor(m.settings); !w.seen.IsValid() || w.seen != before || !m.canAnnounce(ctx) {
 		return addressPeriod
 	}
 	to := netip.AddrPortFrom(w.seen, m.settings.Advertise.Port())
-	if _, err := move(ctx, w.node, &nodepb.MoveNodeRequest{AdvertiseAddr: to.String()}); err != nil {
+	if _, err := w.node.move(ctx, &nodepb.MoveNodeRequest{AdvertiseAddr: to.String()}); err != nil {
 		w.node.log.WarnContext(ctx, "cannot announce this node's new address: will retry", "addr", to, "in", moveRetry, "err", err)
 		return moveRetry
 	}
@@ -163,7 +163,7 @@ func (w *addressWatch) check(ctx context.Context) time.Duration {
 // canAnnounce reports whether there is a leader to notify of a move. On a worker, it always returns true. Without a
 // leader, a moving manager would block its local socket while it waited for an election. That is exactly when an
 // operator needs the socket.
-func canAnnounce(ctx context.Context, m *member) bool {
+func (m *member) canAnnounce(ctx context.Context) bool {
 	if m.store == nil || m.store.IsLeader() {
 		return true
 	}

@@ -64,15 +64,15 @@ type noTasks struct {
 
 // FindContainer implements FinderService.
 func (f noTasks) FindContainer(context.Context, *insidepb.FindContainerRequest) (*insidepb.FindContainerResponse, error) {
-	return nil, errNoMember(f.node)
+	return nil, f.node.errNoMember()
 }
 
 func (f noTasks) Service(context.Context, string) (*clusterpb.Service, error) {
-	return nil, errNoMember(f.node)
+	return nil, f.node.errNoMember()
 }
 
 func (f noTasks) Task(context.Context, string) (*clusterpb.Task, error) {
-	return nil, errNoMember(f.node)
+	return nil, f.node.errNoMember()
 }
 
 // memberNames implements targets.Cluster for a member. It needs no quorum.

@@ -74,7 +74,7 @@ func New(cfg Config) *Node {
 // components).
 func (n *Node) Run(ctx context.Context) (err error) {
 	defer n.audit.Start(ctx)()
-	stopStandalone, err := serveStandalone(ctx, n)
+	stopStandalone, err := n.serveStandalone(ctx)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 	if err := n.resume(ctx); err != nil {
 		return err
 	}
-	defer startChecks(ctx, n)()
+	defer n.startChecks(ctx)()
 	close(n.resumed)
 	addresses, check := addressWatch{node: n}, time.NewTimer(addressPeriod)
 	defer check.Stop()
@@ -93,7 +93,7 @@ func (n *Node) Run(ctx context.Context) (err error) {
 		case <-n.roleChanged:
 			n.changeRole(ctx)
 		case <-n.superseded:
-			leaveRaftGroup(ctx, n)
+			n.leaveRaftGroup(ctx)
 		case <-check.C:
 			check.Reset(addresses.check(ctx))
 		}
@@ -186,7 +186,7 @@ func (n *Node) load(ctx context.Context, unlockKey string) error {
 	if err != nil {
 		return err
 	}
-	if err := rejectCopy(ctx, n, s, credentials); err != nil {
+	if err := n.rejectCopy(ctx, s, credentials); err != nil {
 		return err
 	}
 	m, err := n.startMember(ctx, s, credentials, origin{})

@@ -188,7 +188,7 @@ func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
 		grpc.ForceServerCodecV2(forward.Codec()),
 		// ErrNotImplemented lets a joining node detect that it has contacted a worker instead of a manager.
-		grpc.UnknownServiceHandler(route(m.member, errdefs.ErrNotImplemented)),
+		grpc.UnknownServiceHandler(m.route(errdefs.ErrNotImplemented)),
 	)
 	s := legacy.NewServer(listen.ServerCredentials(), opts...)
 	nodepb.RegisterPeerServiceServer(s, peerService{m.node.cfg.Content})

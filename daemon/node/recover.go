@@ -69,7 +69,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 		return nil, fmt.Errorf(`recovery requires a manager's state, and this node is not a manager: run it on a manager, or use "muster swarm restore": %w`,
 			errdefs.ErrFailedPrecondition)
 	}
-	s, err := recoveredSettings(ctx, m, req)
+	s, err := m.recoveredSettings(ctx, req)
 	if err != nil {
 		return nil, err
 	}
@@ -93,7 +93,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := awaitRecovered(ctx, again); err != nil {
+	if err := again.awaitRecovered(ctx); err != nil {
 		return nil, err
 	}
 	again.awaitRouting(ctx)
@@ -102,7 +102,7 @@ func (r recoverer) recover(ctx context.Context, req *recoverypb.RecoverRequest) 
 
 // recoveredSettings returns the member's settings with the requested addresses, or else the host's
 // current addresses.
-func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRequest) (address.Settings, error) {
+func (m *member) recoveredSettings(ctx context.Context, req *recoverypb.RecoverRequest) (address.Settings, error) {
 	h, err := m.node.cfg.Network.Host()
 	if err != nil {
 		return address.Settings{}, err
@@ -114,10 +114,10 @@ func recoveredSettings(ctx context.Context, m *member, req *recoverypb.RecoverRe
 			to.AdvertiseAddr = m.settings.Advertise.Addr().String()
 		}
 	}
-	if originalResponds(ctx, m.node, m.settings, m.holder.Current()) {
+	if m.node.originalResponds(ctx, m.settings, m.holder.Current()) {
 		return address.Settings{}, copyError(m.settings, m.identity())
 	}
-	s, err := settingsAfterMove(m, to)
+	s, err := m.settingsAfterMove(to)
 	if err != nil {
 		return s, err
 	}
@@ -193,7 +193,7 @@ func (r recoverer) preview(ctx context.Context, st *state.State, c recovery.Case
 }
 
 // awaitRecovered makes the only manager the leader and waits until it accepts writes.
-func awaitRecovered(ctx context.Context, m *member) error {
+func (m *member) awaitRecovered(ctx context.Context) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, firstElectionTimeout,
 		fmt.Errorf("the cluster is recovered, but has no leader after %s: %w", firstElectionTimeout, errdefs.ErrUnavailable))
 	defer cancel()
@@ -209,7 +209,7 @@ func awaitRecovered(ctx context.Context, m *member) error {
 const routesGrace = 500 * time.Millisecond
 
 // awaitRestored is like [member.awaitRouting], but first waits until the restored state shows this node as connected.
-func awaitRestored(ctx context.Context, m *member) {
+func (m *member) awaitRestored(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, routingTimeout)
 	defer cancel()
 	self := m.identity().NodeID
@@ -342,7 +342,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	// Survey the nodes while the state is read: waiting for dead nodes takes as long as reading a large
 	// state.
 	var surveying sync.WaitGroup
-	dial := connectAs(n, credentials).Node
+	dial := n.connectAs(credentials).Node
 	if !c.Isolated {
 		surveying.Go(func() { c.Found = recovery.Survey(ctx, head, c.Self, dial) })
 	}
@@ -363,10 +363,10 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	if err != nil {
 		return nil, err
 	}
-	if err := awaitRecovered(ctx, n.member.Load()); err != nil {
+	if err := n.member.Load().awaitRecovered(ctx); err != nil {
 		return nil, err
 	}
-	awaitRestored(ctx, n.member.Load())
+	n.member.Load().awaitRestored(ctx)
 	resp.NodeId = c.Self
 	return resp, nil
 }

@@ -189,7 +189,7 @@ func (s *recoveryPeer) keep(notice recovery.Notice) error {
 // leaveRaftGroup removes a former manager from its raft group. The member restarts with an empty log, like a newly
 // promoted node. If the recovery removed the node from the cluster, the member halts instead. The notice is on disk, so
 // a daemon that crashes meanwhile completes this step on its next start.
-func leaveRaftGroup(ctx context.Context, n *Node) {
+func (n *Node) leaveRaftGroup(ctx context.Context) {
 	end, err := n.begin(ctx)
 	if err != nil {
 		return

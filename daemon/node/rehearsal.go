@@ -9,7 +9,7 @@ import (
 )
 
 // rehearsalStart returns nil unless the member's cluster is a rehearsal. m may be nil.
-func rehearsalStart(m *member) *timestamppb.Timestamp {
+func (m *member) rehearsalStart() *timestamppb.Timestamp {
 	if m == nil {
 		return nil
 	}
@@ -17,14 +17,14 @@ func rehearsalStart(m *member) *timestamppb.Timestamp {
 	return settings.GetRehearsalStartedAt()
 }
 
-func belongsToRehearsal(m *member, v *clusterpb.NodeVolume) bool {
-	start := rehearsalStart(m)
+func (m *member) belongsToRehearsal(v *clusterpb.NodeVolume) bool {
+	start := m.rehearsalStart()
 	return start != nil && rehearsal.Owns(v, start.AsTime())
 }
 
 // endRehearsal deletes the volumes of a rehearsal whose tasks were removed from the node.
-func endRehearsal(m *member) error {
-	if start := rehearsalStart(m); start != nil {
+func (m *member) endRehearsal() error {
+	if start := m.rehearsalStart(); start != nil {
 		return volumes.Local{Store: m.machine.Volumes}.DiscardSince(start.AsTime())
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 )
 
 // markSilenced sets the silences of the node's own findings. Without a leader, none is silenced.
-func markSilenced(ctx context.Context, n *Node, own []*clusterpb.Finding) {
+func (n *Node) markSilenced(ctx context.Context, own []*clusterpb.Finding) {
 	const timeout = 2 * time.Second
 	m := n.member.Load()
 	if m == nil || len(own) == 0 {

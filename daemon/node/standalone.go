@@ -30,7 +30,7 @@ type Standalone struct {
 }
 
 // serveStandalone starts the in-process server for standalone containers, if the node supports them.
-func serveStandalone(ctx context.Context, n *Node) (stop func() error, err error) {
+func (n *Node) serveStandalone(ctx context.Context) (stop func() error, err error) {
 	servers := n.cfg.Standalone
 	if servers == nil {
 		return func() error { return nil }, nil
@@ -87,7 +87,7 @@ func isStandalone(request proto.Message) bool {
 // selectServer returns a function that routes each call to either the member's server or the server for standalone
 // containers. It returns nil if the node has only the member's server. The member serves lists and name lookups,
 // because they cover tasks too.
-func selectServer(m *member) func(proto.Message) (*grpc.ClientConn, error) {
+func (m *member) selectServer() func(proto.Message) (*grpc.ClientConn, error) {
 	if m.node.standalone == nil {
 		return nil
 	}
@@ -100,11 +100,11 @@ func selectServer(m *member) func(proto.Message) (*grpc.ClientConn, error) {
 }
 
 // errNoMember returns the reason why the node cannot serve a call that needs a cluster.
-func errNoMember(n *Node) error { return cmp.Or(n.halted.err(), call.ErrNoCluster()) }
+func (n *Node) errNoMember() error { return cmp.Or(n.halted.err(), call.ErrNoCluster()) }
 
 // routeWithoutMember returns the handler for the calls to a node that is locked, halted or in no cluster.
-func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
-	reject := func(any, grpc.ServerStream) error { return errNoMember(n) }
+func (n *Node) routeWithoutMember(ctx context.Context) grpc.StreamHandler {
+	reject := func(any, grpc.ServerStream) error { return n.errNoMember() }
 	if n.standalone == nil || !mayBeStandalone(ctx) {
 		return reject
 	}
@@ -117,7 +117,7 @@ func routeWithoutMember(ctx context.Context, n *Node) grpc.StreamHandler {
 			}
 		}
 		if !isStandalone(request) {
-			return nil, errNoMember(n)
+			return nil, n.errNoMember()
 		}
 		return n.standalone.Conn, nil
 	}}.Handler(reject) //nolint:contextcheck // each call has the context of its stream

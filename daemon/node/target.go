@@ -30,22 +30,22 @@ import (
 // registerTargets registers the services for calls that target this node, whether they arrive on
 // its own socket or through a manager.
 func registerTargets(s grpc.ServiceRegistrar, m *member) {
-	nodes := nodeClient(m)
-	insidepb.RegisterFinderServiceServer(s, finderServer(m, nodes))
+	nodes := m.nodeClient()
+	insidepb.RegisterFinderServiceServer(s, m.finderServer(nodes))
 	insidepb.RegisterInsideServiceServer(s, m.inside)
-	upgradepb.RegisterProgramServiceServer(s, programServer(m))
-	containerspb.RegisterContainerServiceServer(s, containerServer(m))
+	upgradepb.RegisterProgramServiceServer(s, m.programServer())
+	containerspb.RegisterContainerServiceServer(s, m.containerServer())
 	statspb.RegisterStatsServiceServer(s, m.stats)
 	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
-	auditpb.RegisterAuditServiceServer(s, auditServer(m))
+	auditpb.RegisterAuditServiceServer(s, m.auditServer())
 	registerWhy(s, m, nodes)
 }
 
 // route returns the handler for calls that are addressed to a specific node or to the leader. The socket and the
 // control port do not serve these calls themselves. On a worker, a call that does not target this node fails with an
 // error of the given kind.
-func route(m *member, kind error) grpc.StreamHandler {
-	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Select: selectServer(m), Dial: m.connect.Relaying}
+func (m *member) route(kind error) grpc.StreamHandler {
+	relay := forward.Relay{Self: m.identity().NodeID, Inside: m.targets.Conn, Select: m.selectServer(), Dial: m.connect.Relaying}
 	if m.manager == nil {
 		errOnWorker := func() error { return call.ErrOnWorker(formatAddrs(m.managers()), kind) }
 		relay.Find = func(string) (*clusterpb.Node, error) { return nil, errOnWorker() }
@@ -68,7 +68,7 @@ func route(m *member, kind error) grpc.StreamHandler {
 
 // containerServer returns the server for this node's containers. On a manager it also locates the
 // containers on all nodes that are not down.
-func containerServer(m *member) *containers.Server {
+func (m *member) containerServer() *containers.Server {
 	s := &containers.Server{
 		NodeID: m.identity().NodeID, NodeName: m.node.cfg.Name, Controllers: m.worker.Controllers, Networks: m.worker.Networks,
 		Meter: m.machine.Meter, Images: m.machine.Disk.Images, Logs: m.machine.Logs,
@@ -91,9 +91,9 @@ func containerServer(m *member) *containers.Server {
 }
 
 // nodeClient returns the client that examines this node and others.
-func nodeClient(m *member) why.Nodes {
+func (m *member) nodeClient() why.Nodes {
 	return why.Nodes{
-		Self: m.identity().NodeID, Local: diagnosisServer(m), Client: m.connect.Node, Dial: m.connect.Dial, Credentials: m.holder.Current,
+		Self: m.identity().NodeID, Local: m.diagnosisServer(), Client: m.connect.Node, Dial: m.connect.Dial, Credentials: m.holder.Current,
 	}
 }
 
@@ -112,7 +112,7 @@ func registerWhy(s grpc.ServiceRegistrar, m *member, nodes why.Nodes) {
 }
 
 // diagnosisServer returns the server that diagnoses this node.
-func diagnosisServer(m *member) *examine.Server {
+func (m *member) diagnosisServer() *examine.Server {
 	s := &examine.Server{
 		Plane: m.machine.Plane, Names: m.machine.Names, Logs: m.machine.Logs, Conflicts: m.machine.Conflicts,
 		Failures: m.failures, Recheck: m.node.cfg.Troubles.Recheck, Gossip: m.gossip.probe, FollowUp: &m.followUp,
@@ -132,7 +132,7 @@ func diagnosisServer(m *member) *examine.Server {
 
 // passiveEvidence returns a function that reports whether the data plane has repaired drift since the previous call,
 // or gossip has been isolated at both calls. One call is not enough, because a new peer takes a moment to appear.
-func passiveEvidence(m *member) func() bool {
+func (m *member) passiveEvidence() func() bool {
 	var repairs uint64
 	var isolated bool
 	return func() bool {
@@ -143,7 +143,7 @@ func passiveEvidence(m *member) func() bool {
 }
 
 // programServer returns the server for this node's side of an upgrade.
-func programServer(m *member) *program.Server {
+func (m *member) programServer() *program.Server {
 	return &program.Server{Version: m.node.cfg.Version, Installed: m.node.cfg.Installed, Format: func() uint32 {
 		if m.store == nil {
 			return 0

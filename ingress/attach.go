@@ -70,15 +70,15 @@ func (c Config) netns(taskID string) string { return filepath.Join(c.TaskDir, ta
 // the task's networks. It returns ErrUnavailable if that takes longer than 10 s. If one of those networks is encrypted,
 // Attach then waits up to another 10 s until the node can encrypt.
 func (p *Plane) Attach(ctx context.Context, t Task) error {
-	routes, err := waitForNetworks(ctx, p, t)
+	routes, err := p.waitForNetworks(ctx, t)
 	if err != nil {
 		return fmt.Errorf("attach task %s: %w", t.ID, err)
 	}
-	return attach(ctx, p, t, routes)
+	return p.attach(ctx, t, routes)
 }
 
 // attach implements Attach once the overlay exists.
-func attach(ctx context.Context, p *Plane, t Task, routes []tasknet.Route) error {
+func (p *Plane) attach(ctx context.Context, t Task, routes []tasknet.Route) error {
 	unlock, err := p.tasks.Lock(ctx, t.ID)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (p *Plane) Detach(ctx context.Context, taskID string) error {
 
 // waitForNetworks waits until the overlay exists and the node has received the task's networks. The managers send those
 // networks together with the task. waitForNetworks returns the task's routes.
-func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, error) {
+func (p *Plane) waitForNetworks(ctx context.Context, t Task) ([]tasknet.Route, error) {
 	late := time.After(overlayTimeout)
 	select {
 	case <-p.ready:
@@ -138,7 +138,7 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 		networks := p.want.Load().Networks
 		routes, err := tasknet.Routes(t, networks)
 		if err == nil {
-			return routes, waitForEncryption(ctx, p, t, networks)
+			return routes, p.waitForEncryption(ctx, t, networks)
 		}
 		select {
 		case <-nextSet:
@@ -152,7 +152,7 @@ func waitForNetworks(ctx context.Context, p *Plane, t Task) ([]tasknet.Route, er
 
 // waitForEncryption waits until the node can encrypt, if one of the task's networks is encrypted. Until then, other
 // nodes could not reach the task.
-func waitForEncryption(ctx context.Context, p *Plane, t Task, networks []Network) error {
+func (p *Plane) waitForEncryption(ctx context.Context, t Task, networks []Network) error {
 	known := desired.NetworksByID(networks)
 	i := slices.IndexFunc(t.Attachments, func(a Attachment) bool { return known[a.Network].Encrypted })
 	if i < 0 {
@@ -186,12 +186,12 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, in
 		before, recorded := p.tasks.Observe(t, attached[t.ID], extra[t.ID])
 		moved := recorded && !slices.Equal(desired.TaskAddrs(before), desired.TaskAddrs(t))
 		drift := taskDrift(k, t.ID, attached[t.ID])
-		if !moved && (len(drift) == 0 || !inspect && recorded) || isTerminating(p, t.ID) {
+		if !moved && (len(drift) == 0 || !inspect && recorded) || p.isTerminating(t.ID) {
 			continue
 		}
 		routes, err := tasknet.Routes(t, w.Networks)
 		if err == nil {
-			err = attach(ctx, p, t, routes)
+			err = p.attach(ctx, t, routes)
 		}
 		if err != nil {
 			errs = append(errs, err)
@@ -204,6 +204,6 @@ func (p *Plane) attachMissing(ctx context.Context, k *kernel.Handle, w *Want, in
 
 // isTerminating reports whether a task is being removed, although the Want still lists it. Such a task has been
 // detached or has no network namespace.
-func isTerminating(p *Plane, id string) bool {
+func (p *Plane) isTerminating(id string) bool {
 	return p.tasks.IsDetached(id) || !namespace.Is(p.cfg.netns(id))
 }

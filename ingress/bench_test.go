@@ -240,7 +240,7 @@ func BenchmarkEndpoint(b *testing.B) {
 	b.Run("glance", func(b *testing.B) {
 		spent := n.plane.spent.Load()
 		for b.Loop() {
-			if !verify(b.Context(), n.plane) {
+			if !n.plane.verify(b.Context()) {
 				b.Fatal("kernel state drifted")
 			}
 		}

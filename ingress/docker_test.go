@@ -37,7 +37,7 @@ func TestDockerPolicy(t *testing.T) {
 				{"ip link show br-lan || ip link add br-lan type bridge", "-j MUSTER-TASKS\n-A MUSTER-TASKS -i docker0"},
 			} {
 				run(step.change)
-				verify(t.Context(), n.plane)
+				n.plane.verify(t.Context())
 				if got := run("$ipt -S"); strings.Count(got, step.want) != 2 || strings.Count(got, "-j MUSTER-TASKS") != 2 {
 					t.Fatalf("after %q, want %q in both families:\n%s", step.change, step.want, got)
 				}

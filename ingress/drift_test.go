@@ -76,7 +76,7 @@ func TestDrift(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			before := l.nodes[0].plane.Repairs()
 			l.in(l.nodes[0].netns, "sh", "-c", tt.harm)
-			if verify(t.Context(), l.nodes[0].plane) {
+			if l.nodes[0].plane.verify(t.Context()) {
 				t.Error("the quick check did not detect the drift")
 			}
 			lines := l.diff(0)
@@ -87,7 +87,7 @@ func TestDrift(t *testing.T) {
 			if lines := l.diff(0); len(lines) > 0 {
 				t.Errorf("still drifted after the repair: %q", lines)
 			}
-			if !verify(t.Context(), l.nodes[0].plane) {
+			if !l.nodes[0].plane.verify(t.Context()) {
 				t.Error("the quick check still reports drift after the repair")
 			}
 			if l.nodes[0].plane.Repairs() == before {
@@ -126,7 +126,7 @@ func TestLooseFilterIsNotDrift(t *testing.T) {
 	l.apply()
 	n := l.nodes[0]
 	l.in(n.netns, "sysctl", "-qw", "net.ipv4.conf."+reserved.TaskLink("a")+".rp_filter=2")
-	if lines := l.diff(0); len(lines) > 0 || !verify(t.Context(), n.plane) {
+	if lines := l.diff(0); len(lines) > 0 || !n.plane.verify(t.Context()) {
 		t.Errorf("drift is reported: %q", lines)
 	}
 	l.applyNode(0, true)

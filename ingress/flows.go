@@ -25,7 +25,7 @@ func (p *Plane) Connections(ctx context.Context, addrs []netip.Addr) (total int,
 
 // sweepFlows deletes the remaining stale conntrack entries, one resync interval after a change. Each change deletes the
 // entries that it makes stale. However, a packet that was in flight during the change may then create another one.
-func sweepFlows(ctx context.Context, p *Plane) {
+func (p *Plane) sweepFlows(ctx context.Context) {
 	latest := func() *Want { return desired.WithoutNetworks(p.want.Load(), p.tasks.ExcludedNetworks()) }
 	for delay := p.cfg.Resync; ; {
 		select {

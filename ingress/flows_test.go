@@ -47,7 +47,7 @@ func TestFlowsAreSweptOnlyAfterAChange(t *testing.T) {
 	defer sweeping.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	sweeping.Go(func() { sweepFlows(ctx, n.plane) })
+	sweeping.Go(func() { n.plane.sweepFlows(ctx) })
 	for len(n.flowsTo(t, a)) > 0 {
 		if !wait.Sleep(ctx, interval) {
 			t.Fatal("the flow to a removed task was not swept")

@@ -61,11 +61,11 @@ func Overlaps(tasks []netip.Prefix, hostNets []Nearby) (conflicts, wider error) 
 // excludeOverlapping returns the desired state without the networks that overlap host networks (see hostnet.Excluded),
 // and makes Attach reject tasks in the excluded networks. It inspects the host only if full is set or the networks have
 // changed.
-func excludeOverlapping(p *Plane, k *kernel.Handle, w *Want, full bool) (*Want, error) {
+func (p *Plane) excludeOverlapping(k *kernel.Handle, w *Want, full bool) (*Want, error) {
 	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
 		return desired.WithoutNetworks(w, p.tasks.ExcludedNetworks()), nil
 	}
-	out, err := findOverlapping(p, k, w)
+	out, err := p.findOverlapping(k, w)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,7 @@ func excludeOverlapping(p *Plane, k *kernel.Handle, w *Want, full bool) (*Want, 
 
 // findOverlapping inspects the host and returns the networks that must not be programmed, with the
 // reasons.
-func findOverlapping(p *Plane, k *kernel.Handle, w *Want) (map[string]error, error) {
+func (p *Plane) findOverlapping(k *kernel.Handle, w *Want) (map[string]error, error) {
 	hostNets, err := hostnet.List(k)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func findOverlapping(p *Plane, k *kernel.Handle, w *Want) (map[string]error, err
 
 // exemptFromDocker exempts the data plane's devices from Docker's FORWARD policy. A failure must not block changes to
 // the data plane. The firewall probe reports it if traffic is lost.
-func exemptFromDocker(p *Plane) {
+func (p *Plane) exemptFromDocker() {
 	err := p.forwarding.Docker.Set(reserved.TaskChain, probe.TaskDevices())
 	if failedBefore := p.notExempt.Swap(err != nil); err != nil && !failedBefore {
 		p.log.Warn("cannot add the rules for tasks to Docker's firewall", "err", err)

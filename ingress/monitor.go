@@ -67,7 +67,7 @@ func (m *Monitor) Trouble(context.Context) error {
 	// A failure of this node explains its outages, and has its own finding.
 	failed, cannotEncrypt := p.Trouble() != nil, p.encryption.Trouble() != nil
 	outages = slices.DeleteFunc(outages, func(o tunnel.Outage) bool { return failed || o.Encrypted && cannotEncrypt })
-	findings := p.prober(p.want.Load()).Explain(outages[:min(len(outages), maxReported)], working, pathLimits(p))
+	findings := p.prober(p.want.Load()).Explain(outages[:min(len(outages), maxReported)], working, p.pathLimits())
 	for i := range min(len(findings), maxReported) {
 		errs = append(errs, &findings[i])
 	}
@@ -90,7 +90,7 @@ func (m *Monitor) Settings(ctx context.Context) error {
 	}
 	findings, _ := m.plane.prober(m.plane.want.Load()).Devices(ctx) // the plane fails too if it cannot list devices
 	var errs []error
-	for _, f := range append(findings, networkdFindings(m.plane)...) {
+	for _, f := range append(findings, m.plane.networkdFindings()...) {
 		errs = append(errs, &f)
 	}
 	return errors.Join(errs...)
@@ -175,7 +175,7 @@ func (m *Monitor) survey(ctx context.Context) {
 		working := m.working
 		m.mu.Unlock()
 		for paths := range slices.Chunk(schedule.Due(working, time.Now()), pathmtu.Batch) {
-			w, before := p.want.Load(), pathLimits(p)
+			w, before := p.want.Load(), p.pathLimits()
 			found, err := pathmtu.Survey(ctx, p.cfg.Netns, w, paths, before)
 			if err != nil {
 				p.log.DebugContext(ctx, "cannot probe the path MTU to nodes", "err", err)
@@ -185,14 +185,14 @@ func (m *Monitor) survey(ctx context.Context) {
 				p.log.InfoContext(ctx, "path MTU to nodes changed", "narrow_paths", len(next))
 				p.mu.Lock()
 				p.pathMTUs = next
-				setWant(p, p.want.Load())
+				p.setWant(p.want.Load())
 				p.mu.Unlock()
 			}
 		}
 	}
 }
 
-func pathLimits(p *Plane) pathmtu.Limits {
+func (p *Plane) pathLimits() pathmtu.Limits {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.pathMTUs

@@ -42,7 +42,7 @@ func ExternalDevices(underlay netip.Addr) (string, error) {
 	return strings.Join(list, ", "), err
 }
 
-func updatePerimeter(p *Plane, k *kernel.Handle) error {
+func (p *Plane) updatePerimeter(k *kernel.Handle) error {
 	devices, err := hostnet.ListDevices(k)
 	if err != nil {
 		return err

@@ -142,11 +142,11 @@ func (p *Plane) Set(w *Want) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	setWant(p, w)
+	p.setWant(w)
 }
 
 // setWant stores a Want for Run. The caller must hold p.mu.
-func setWant(p *Plane, w *Want) {
+func (p *Plane) setWant(w *Want) {
 	p.want.Store(pathmtu.Apply(w, p.pathMTUs))
 	close(p.nextSet)
 	p.nextSet = make(chan struct{})
@@ -166,7 +166,7 @@ func SyncTimes(p *Plane) histogram.Counts { return p.syncs.Counts() }
 func HoldTrouble(p *Plane) error { return p.holder.Trouble() }
 
 // lockKernel acquires exclusive access to the kernel state, for a change or a full read.
-func lockKernel(ctx context.Context, p *Plane) (release func(), err error) {
+func (p *Plane) lockKernel(ctx context.Context) (release func(), err error) {
 	if err := p.applying.Acquire(ctx, 1); err != nil {
 		return nil, fmt.Errorf("wait for the data plane: %w", err)
 	}
@@ -179,7 +179,7 @@ func (p *Plane) in(f func(*kernel.Handle) error) error { return kernel.In(p.cfg.
 // Remove deletes all of the data plane's kernel state, including task attachments. It must not be
 // called while Run is running.
 func (p *Plane) Remove(ctx context.Context) error {
-	release, err := lockKernel(ctx, p)
+	release, err := p.lockKernel(ctx)
 	if err != nil {
 		return err
 	}

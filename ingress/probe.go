@@ -65,10 +65,10 @@ func (p *Plane) Probe(ctx context.Context) []Finding {
 	if w == nil {
 		return nil
 	}
-	return append(p.prober(w).Run(ctx), networkdFindings(p)...)
+	return append(p.prober(w).Run(ctx), p.networkdFindings()...)
 }
 
-func networkdFindings(p *Plane) []Finding {
+func (p *Plane) networkdFindings() []Finding {
 	if !p.lostRules.Load() {
 		return nil
 	}
@@ -79,7 +79,7 @@ func networkdFindings(p *Plane) []Finding {
 func (p *Plane) prober(w *Want) probe.Prober {
 	return probe.Prober{
 		Netns: p.cfg.Netns, Want: w, Port: p.cfg.Port, VNI: p.cfg.VNI, Forwarding: &p.forwarding, SilentPeers: p.encryption.Silent,
-		MTU: func() int { return int(p.mtu.Load()) }, Limits: pathLimits(p),
+		MTU: func() int { return int(p.mtu.Load()) }, Limits: p.pathLimits(),
 	}
 }
 

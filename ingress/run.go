@@ -37,7 +37,7 @@ const (
 func (p *Plane) Run(ctx context.Context) error {
 	runtime.LockOSThread() // the thread's CPU time is measured
 	defer runtime.UnlockOSThread()
-	defer startLoops(ctx, p)()
+	defer p.startLoops(ctx)()
 	timer := time.NewTimer(p.cfg.Resync)
 	defer timer.Stop()
 	var retry time.Duration
@@ -57,7 +57,7 @@ func (p *Plane) Run(ctx context.Context) error {
 			continue
 		case <-changed:
 		case <-p.watcher.Changed():
-			if retry == 0 && needsResync(ctx, p) { // a pending retry resyncs anyway
+			if retry == 0 && p.needsResync(ctx) { // a pending retry resyncs anyway
 				timer.Reset(pace.wait(time.Now()))
 			}
 			continue
@@ -66,7 +66,7 @@ func (p *Plane) Run(ctx context.Context) error {
 		}
 		begin, repairs, before := time.Now(), p.Repairs(), p.spent.Load()
 		spent := func() time.Duration { return time.Duration(p.spent.Load() - before) }
-		if full && retry == 0 && verify(ctx, p) {
+		if full && retry == 0 && p.verify(ctx) {
 			pace.recordResync(begin, time.Now(), spent(), false)
 			timer.Reset(max(p.cfg.Resync, resyncIntervalFactor*spent()))
 			continue
@@ -95,12 +95,12 @@ func (p *Plane) Run(ctx context.Context) error {
 
 // startLoops starts the background loops, which run until ctx is done. The returned function waits
 // for them.
-func startLoops(ctx context.Context, p *Plane) (join func()) {
+func (p *Plane) startLoops(ctx context.Context) (join func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() { p.watcher.Run(ctx) })
 	wg.Go(func() { p.encryption.Run(ctx) })
 	wg.Go(func() { p.holder.Run(ctx) })
-	wg.Go(func() { sweepFlows(ctx, p) })
+	wg.Go(func() { p.sweepFlows(ctx) })
 	wg.Go(func() { p.monitor.ping(ctx) })
 	wg.Go(func() { p.monitor.survey(ctx) })
 	return wg.Wait
@@ -108,18 +108,18 @@ func startLoops(ctx context.Context, p *Plane) (join func()) {
 
 // needsResync reports whether the kernel notifications indicate that a part of the desired state may have been deleted
 // or modified.
-func needsResync(ctx context.Context, p *Plane) bool {
-	release, err := lockKernel(ctx, p) // wait until a change in progress has updated p.known
+func (p *Plane) needsResync(ctx context.Context) bool {
+	release, err := p.lockKernel(ctx) // wait until a change in progress has updated p.known
 	if err != nil {
 		return false
 	}
 	defer release()
 	deletions, others := p.watcher.Take()
-	return others || p.known == nil || slices.ContainsFunc(deletions, func(l watch.Deletion) bool { return isDesired(p, l) })
+	return others || p.known == nil || slices.ContainsFunc(deletions, p.isDesired)
 }
 
 // isDesired reports whether the deleted or overwritten entry may be part of the desired state.
-func isDesired(p *Plane, l watch.Deletion) bool {
+func (p *Plane) isDesired(l watch.Deletion) bool {
 	switch {
 	case l.Neighbor.IP.IsValid():
 		return !p.known.HasEntry(l.Neighbor.IP, l.Neighbor.MAC)
@@ -130,7 +130,7 @@ func isDesired(p *Plane, l watch.Deletion) bool {
 	}
 	return slices.ContainsFunc(p.knownWant.Tasks, func(t Task) bool {
 		is := reserved.TaskLink(t.ID) == l.Link || slices.ContainsFunc(desired.TaskAddrs(t), func(a netip.Addr) bool { return cidr.Host(a.Unmap()) == l.Route.Dst })
-		return is && !isTerminating(p, t.ID)
+		return is && !p.isTerminating(t.ID)
 	})
 }
 
@@ -166,7 +166,7 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (attachErr, e
 	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
-	release, err := lockKernel(ctx, p)
+	release, err := p.lockKernel(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -194,11 +194,11 @@ func (p *Plane) applyWant(ctx context.Context, w *Want, full bool) (attachErr, e
 }
 
 func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full bool) (attachErr, err error) {
-	if w, err = excludeOverlapping(p, k, w, full); err != nil {
+	if w, err = p.excludeOverlapping(k, w, full); err != nil {
 		return nil, err
 	}
 	if full || p.known == nil {
-		if err := updatePerimeter(p, k); err != nil {
+		if err := p.updatePerimeter(k); err != nil {
 			return nil, err
 		}
 	}
@@ -207,7 +207,7 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 		return nil, err
 	}
 	p.encryption.Set(plan.WireGuard(w, f))
-	s, err := stepTo(ctx, p, k, w, f, full)
+	s, err := p.stepTo(ctx, k, w, f, full)
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +217,7 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 	on, err := k.Apply(s.have, s.want, s.tables)
 	if on != nil {
 		if s.oldWant == nil && err == nil {
-			exemptFromDocker(p)
+			p.exemptFromDocker()
 		}
 		p.watcher.SetOverlays(on)
 		p.mtu.Store(int64(s.want.Devices[Overlay].MTU))
@@ -246,7 +246,7 @@ type step struct {
 	oldWant, newWant *Want
 }
 
-func stepTo(ctx context.Context, p *Plane, k *kernel.Handle, w *Want, f plan.Facts, full bool) (s step, err error) {
+func (p *Plane) stepTo(ctx context.Context, k *kernel.Handle, w *Want, f plan.Facts, full bool) (s step, err error) {
 	if p.known != nil && !full && f == p.knownFacts {
 		if c, ok := desired.ChangeOf(p.knownWant, w); ok {
 			s = step{have: plan.Elements(c.Old, f), want: plan.Elements(c.New, f), known: p.known, oldWant: c.Old, newWant: c.New}

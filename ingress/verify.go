@@ -26,7 +26,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	if err := desired.Validate(w); err != nil {
 		return nil, err
 	}
-	release, err := lockKernel(ctx, p)
+	release, err := p.lockKernel(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 		lines = netstate.Drift(have, want)
 		attached, _, err := tasknet.Inspect(k, w.Tasks)
 		for _, t := range w.Tasks {
-			if drift := taskDrift(k, t.ID, attached[t.ID]); len(drift) > 0 && !isTerminating(p, t.ID) {
+			if drift := taskDrift(k, t.ID, attached[t.ID]); len(drift) > 0 && !p.isTerminating(t.ID) {
 				lines = append(lines, drift...)
 			}
 		}
@@ -60,7 +60,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 // verify reports whether the kernel matches the desired state. It repairs no drift and costs a third of a full resync.
 // The full resync, which identifies and repairs drift, is needed only if something may differ. verify compares one part
 // at a time, so a concurrent change waits only until the current part has been compared.
-func verify(ctx context.Context, p *Plane) bool {
+func (p *Plane) verify(ctx context.Context) bool {
 	if p.known == nil {
 		return false
 	}
@@ -81,7 +81,7 @@ func verify(ctx context.Context, p *Plane) bool {
 			}
 		default:
 		}
-		if !runMeasured(p, func(k *kernel.Handle) bool { return p.known != nil && matches(p.known, p, k) }) {
+		if !p.runMeasured(func(k *kernel.Handle) bool { return p.known != nil && matches(p.known, p, k) }) {
 			return false
 		}
 	}
@@ -112,7 +112,7 @@ func verifySet(id ruleset.ID, name string) check {
 }
 
 // runMeasured runs f and adds its CPU time to the plane's total.
-func runMeasured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
+func (p *Plane) runMeasured(f func(*kernel.Handle) bool) (is bool) {
 	err := p.in(func(k *kernel.Handle) error {
 		start := census.ThreadTime()
 		defer func() { p.spent.Add(int64(census.ThreadTime() - start)) }()
@@ -125,24 +125,24 @@ func runMeasured(p *Plane, f func(*kernel.Handle) bool) (is bool) {
 // verifyHost checks everything except nftables: the host's properties, devices, addresses, routes,
 // rules, sysctls and task attachments. It also updates the exemption from Docker's policy, which is not in the plan.
 func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
-	out, err := findOverlapping(p, k, p.want.Load())
+	out, err := p.findOverlapping(k, p.want.Load())
 	if err != nil || !maps.EqualFunc(out, p.tasks.ExcludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
 		return false
 	}
-	if updatePerimeter(p, k) != nil {
+	if p.updatePerimeter(k) != nil {
 		return false
 	}
 	if f, err := p.facts(k, p.knownWant); err != nil || f != p.knownFacts {
 		return false
 	}
-	exemptFromDocker(p)
-	return k.Matches(known) && verifyTasks(p, k)
+	p.exemptFromDocker()
+	return k.Matches(known) && p.verifyTasks(k)
 }
 
-func verifyTasks(p *Plane, k *kernel.Handle) bool {
+func (p *Plane) verifyTasks(k *kernel.Handle) bool {
 	attached, _, err := tasknet.Inspect(k, p.knownWant.Tasks)
 	for _, t := range p.knownWant.Tasks {
-		if err != nil || len(taskDrift(k, t.ID, attached[t.ID])) > 0 && !isTerminating(p, t.ID) {
+		if err != nil || len(taskDrift(k, t.ID, attached[t.ID])) > 0 && !p.isTerminating(t.ID) {
 			return false
 		}
 	}

@@ -120,16 +120,16 @@ func TestWatchIgnoresOwnChanges(t *testing.T) {
 	}
 	l.apply()
 	lost, others := noticed()
-	if len(lost) == 0 || others || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
+	if len(lost) == 0 || others || slices.ContainsFunc(lost, p.isDesired) {
 		t.Errorf("after our own changes: external changes %t, deletions %v", others, lost)
 	}
 	l.in(l.nodes[0].netns, "sh", "-ec", "ip route add default via 10.77.0.1; ip route replace default via 10.77.0.2")
-	if lost, others := noticed(); others || slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
+	if lost, others := noticed(); others || slices.ContainsFunc(lost, p.isDesired) {
 		t.Errorf("after a change of the host's own route: external changes %t, deletions %v", others, lost)
 	}
 	for _, harm := range append(replacements, "ip link del "+reserved.TaskLink("a"), "ip route del 10.1.0.11", "ip -6 route del fd88::11") {
 		l.in(l.nodes[0].netns, "sh", "-c", harm)
-		if lost, _ := noticed(); !slices.ContainsFunc(lost, func(l watch.Deletion) bool { return isDesired(p, l) }) {
+		if lost, _ := noticed(); !slices.ContainsFunc(lost, p.isDesired) {
 			t.Errorf("after %q: deletions %v include no desired object", harm, lost)
 		}
 		l.applyNode(0, true)

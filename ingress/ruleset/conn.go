@@ -100,7 +100,7 @@ func Apply(changes Changes, want *Table) error {
 		return nil
 	}
 	if changes.Rebuild != "" && want.Name == Zones {
-		return rebuildEncoded(want, changes.Create)
+		return want.rebuildEncoded(changes.Create)
 	}
 	err := writer{}.commit(changes, want)
 	if errors.Is(err, unix.EOPNOTSUPP) {

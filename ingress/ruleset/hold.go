@@ -26,7 +26,7 @@ func HoldPort(t *Table, proto byte, published uint16, at netip.Prefix, clients [
 	}
 	key := portKey(proto, published)
 	t.put(Ports, key, chain)
-	putLimits(t, key, at, clients)
+	t.putLimits(key, at, clients)
 }
 
 // HoldVirtual is like PutVirtual for a service without endpoints, but new connections wait in

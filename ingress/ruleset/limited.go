@@ -23,12 +23,12 @@ func (t *Table) PutLimitedPort(proto byte, published uint16, endpoints []netip.A
 	key := portKey(proto, published)
 	t.put(Ports, key, chain)
 	putRotation(t, rotation{Endpoints, key, limitedSlot}, endpoints, endpointBytes)
-	putLimits(t, key, at, clients)
+	t.putLimits(key, at, clients)
 }
 
 // putLimits restricts the port that key identifies. It sets the local addresses on which the port is published, and the
 // port's allowed clients.
-func putLimits(t *Table, key string, at netip.Prefix, clients []netip.Prefix) {
+func (t *Table) putLimits(key string, at netip.Prefix, clients []netip.Prefix) {
 	put := func(set string, p netip.Prefix) {
 		e := Element{Key: key + string(p.Masked().Addr().AsSlice()), Last: key + string(cidr.Last(p).AsSlice())}
 		t.Sets[set].Elements[e] = ""

@@ -29,7 +29,7 @@ func PutStickyPort(t *Table, proto byte, published uint16, endpoints []netip.Add
 	for slot, e := range stickySlots(endpoints) {
 		t.put(Endpoints, key+string(native(uint32(slot+limitedSlot))), endpointBytes(e))
 	}
-	putLimits(t, key, at, clients)
+	t.putLimits(key, at, clients)
 }
 
 // hashClient loads the client's slot into register i. The hash has a fixed seed, because otherwise the kernel would

@@ -56,7 +56,7 @@ func setOriginalZone() []byte {
 }
 
 // rebuildEncoded replaces or creates a table that has no sets, and whose rules are encoded.
-func rebuildEncoded(t *Table, create bool) error {
+func (t *Table) rebuildEncoded(create bool) error {
 	tx := transaction{fam: t.Family}
 	table := func(e *netlink.AttributeEncoder) { e.String(unix.NFTA_TABLE_NAME, t.Name) }
 	tx.add(unix.NFT_MSG_NEWTABLE, netlink.Create, table)

@@ -178,7 +178,7 @@ func (k *Handle) applyDevice(name string, have, want *netstate.State) (int, erro
 		}
 	}
 	if h == (netstate.Device{}) {
-		if err := addDevice(k, name, w); err != nil {
+		if err := k.addDevice(name, w); err != nil {
 			return 0, err
 		}
 		h = w
@@ -213,7 +213,7 @@ func (k *Handle) applyDevice(name string, have, want *netstate.State) (int, erro
 }
 
 // addDevice creates a VXLAN device in the down state.
-func addDevice(k *Handle, name string, w netstate.Device) error {
+func (k *Handle) addDevice(name string, w netstate.Device) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr, attrs.Group = name, w.MTU, w.MAC.HardwareAddr(), w.Group
 	err := k.Netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: attrs, VxlanId: w.VNI, Port: w.Port, SrcAddr: w.Local.AsSlice(), Learning: false})

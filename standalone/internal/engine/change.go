@@ -35,16 +35,16 @@ func (e *Engine) change(ctx context.Context, id string, f func(context.Context, 
 
 // commit saves and publishes a new state. If the container has a process, commit first calls apply with the new state.
 // If saving then fails, commit calls apply again with the old state.
-func commit(ctx context.Context, c *container, s *standalonepb.Container, apply func(context.Context, *container, *standalonepb.Container) error) error {
+func (c *container) commit(ctx context.Context, s *standalonepb.Container, apply func(context.Context, *standalonepb.Container) error) error {
 	if hasProcess(s) {
-		if err := apply(ctx, c, s); err != nil {
+		if err := apply(ctx, s); err != nil {
 			return err
 		}
 	}
 	if err := c.save(s); err != nil {
 		if hasProcess(s) {
 			old := c.edit()
-			c.warn(ctx, "undo a change", apply(ctx, c, old))
+			c.warn(ctx, "undo a change", apply(ctx, old))
 			c.publish(version{state: old})
 		}
 		return err
@@ -53,7 +53,7 @@ func commit(ctx context.Context, c *container, s *standalonepb.Container, apply 
 	return nil
 }
 
-func rename(ctx context.Context, c *container, name string) (err error) {
+func (c *container) rename(ctx context.Context, name string) (err error) {
 	s := c.edit()
 	old := s.GetName()
 	if name, err = cleanName(name); err != nil {
@@ -65,7 +65,7 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 	if s.Name, err = c.e.reserveName(c.id, name); err != nil {
 		return err
 	}
-	if err := commit(ctx, c, s, attach); err != nil {
+	if err := c.commit(ctx, s, c.attach); err != nil {
 		c.e.releaseName(name)
 		return err
 	}
@@ -79,7 +79,7 @@ func rename(ctx context.Context, c *container, name string) (err error) {
 
 // relink updates the legacy links after a rename. Each link to the container's old name is changed to its new name, and
 // keeps its alias. The caller must not hold any container's lock, because two containers may link to each other.
-func relink(ctx context.Context, e *Engine, old, targetID string) {
+func (e *Engine) relink(ctx context.Context, old, targetID string) {
 	isStale := func(link string) bool {
 		ref, _, _ := strings.Cut(link, ":")
 		return strings.TrimPrefix(ref, "/") == old
@@ -100,13 +100,13 @@ func relink(ctx context.Context, e *Engine, old, targetID string) {
 					links[i] = target.GetName() + ":" + cmp.Or(alias, old)
 				}
 			}
-			return commit(ctx, c, s, attach)
+			return c.commit(ctx, s, c.attach)
 		}))
 	}
 }
 
 // update replaces a container's resources and restart policy with the values in the from argument.
-func update(ctx context.Context, c *container, from *standalonepb.Spec) (warnings []string, err error) {
+func (c *container) update(ctx context.Context, from *standalonepb.Spec) (warnings []string, err error) {
 	s, from := c.edit(), proto.CloneOf(from)
 	to, cpu := s.GetSpec(), from.GetRuntime()
 	to.Task.Limits, to.Task.Reservations = from.GetTask().GetLimits(), from.GetTask().GetReservations()
@@ -117,7 +117,7 @@ func update(ctx context.Context, c *container, from *standalonepb.Spec) (warning
 		return nil, err
 	}
 	warnings = c.e.cfg.Runtime.CheckLimits(ctx, to)
-	err = commit(ctx, c, s, func(ctx context.Context, c *container, s *standalonepb.Container) error {
+	err = c.commit(ctx, s, func(ctx context.Context, s *standalonepb.Container) error {
 		return c.e.cfg.Runtime.Update(ctx, describe(s, c.image))
 	})
 	if err != nil {
@@ -130,7 +130,7 @@ func update(ctx context.Context, c *container, from *standalonepb.Spec) (warning
 	return warnings, nil
 }
 
-func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointSpec, replace bool) error {
+func (c *container) connect(ctx context.Context, endpoint *standalonepb.EndpointSpec, replace bool) error {
 	s := c.edit()
 	if s.GetSpec().GetNetworkMode() != ownNetwork {
 		return errNoEndpoints(s.GetSpec())
@@ -140,8 +140,8 @@ func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointS
 		return err
 	}
 	endpoint = proto.CloneOf(endpoint)
-	nameDefaultBridge(ctx, c.e, endpoint, networkID)
-	switch at := endpointIndex(ctx, c, networkID); {
+	c.e.nameDefaultBridge(ctx, endpoint, networkID)
+	switch at := c.endpointIndex(ctx, networkID); {
 	case at < 0:
 		s.Spec.Endpoints = append(s.Spec.Endpoints, endpoint)
 	case hasProcess(s) && !replace:
@@ -149,10 +149,10 @@ func connect(ctx context.Context, c *container, endpoint *standalonepb.EndpointS
 	default: // as in Docker, a stopped container gets the new settings
 		s.Spec.Endpoints[at] = endpoint
 	}
-	return commit(ctx, c, s, reattach)
+	return c.commit(ctx, s, c.reattach)
 }
 
-func disconnect(ctx context.Context, c *container, network string) error {
+func (c *container) disconnect(ctx context.Context, network string) error {
 	s := c.edit()
 	// Match the reference literally first, because the network of a stopped container may no longer exist.
 	at := slices.IndexFunc(s.GetSpec().GetEndpoints(), func(e *standalonepb.EndpointSpec) bool { return e.GetNetwork() == network })
@@ -161,17 +161,17 @@ func disconnect(ctx context.Context, c *container, network string) error {
 		if err != nil {
 			return err
 		}
-		at = endpointIndex(ctx, c, networkID)
+		at = c.endpointIndex(ctx, networkID)
 	}
 	if at < 0 {
 		return errtext.Preconditionf("container %s is not connected to the network %s", c.id, network)
 	}
 	s.Spec.Endpoints = slices.Delete(s.Spec.Endpoints, at, at+1)
-	return commit(ctx, c, s, reattach)
+	return c.commit(ctx, s, c.reattach)
 }
 
 // endpointIndex returns the index of a container's endpoint in a network, or -1.
-func endpointIndex(ctx context.Context, c *container, networkID string) int {
+func (c *container) endpointIndex(ctx context.Context, networkID string) int {
 	return slices.IndexFunc(c.get().GetSpec().GetEndpoints(), func(e *standalonepb.EndpointSpec) bool {
 		found, err := c.e.cfg.Networks.Check(ctx, &standalonepb.EndpointSpec{Network: e.GetNetwork()})
 		return err == nil && found == networkID
@@ -179,11 +179,11 @@ func endpointIndex(ctx context.Context, c *container, networkID string) int {
 }
 
 // reattach is like attach, and also updates the container's addresses in /etc/hosts.
-func reattach(ctx context.Context, c *container, s *standalonepb.Container) error {
-	if err := attach(ctx, c, s); err != nil {
+func (c *container) reattach(ctx context.Context, s *standalonepb.Container) error {
+	if err := c.attach(ctx, s); err != nil {
 		return err
 	}
-	d, err := describeRun(c, s)
+	d, err := c.describeRun(s)
 	if err == nil {
 		err = c.e.cfg.Runtime.WriteFiles(d)
 	}

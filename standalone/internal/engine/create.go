@@ -38,7 +38,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 	if err := await(ctx, e.restored); err != nil {
 		return "", nil, err
 	}
-	r, err := resolve(ctx, e, s)
+	r, err := e.resolve(ctx, s)
 	if err != nil {
 		return "", nil, err
 	}
@@ -47,7 +47,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 		warnings = append(warnings, e.cfg.ImageWarnings(pod.Main(s.GetTask()).GetImage())...)
 	}
 	warnings = append(warnings, e.cfg.Users.Warnings(ctx, Task(r.state))...)
-	warnings = append(warnings, networkWarnings(ctx, e, s)...)
+	warnings = append(warnings, e.networkWarnings(ctx, s)...)
 	if r.state.Name, err = e.reserveName(r.state.GetId(), name); err != nil {
 		return "", nil, err
 	}
@@ -55,7 +55,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 	if release, err := e.cfg.Demand(ctx); err == nil {
 		defer release()
 	}
-	if err := createResources(context.WithoutCancel(ctx), e, r); err != nil {
+	if err := e.createResources(context.WithoutCancel(ctx), r); err != nil {
 		e.releaseName(r.state.GetName())
 		return "", nil, err
 	}
@@ -64,7 +64,7 @@ func (e *Engine) create(ctx context.Context, name string, s *standalonepb.Spec) 
 }
 
 // resolve returns the record of a new container, without its name. It changes nothing.
-func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, error) {
+func (e *Engine) resolve(ctx context.Context, s *standalonepb.Spec) (record, error) {
 	s = proto.CloneOf(s)
 	main := pod.Main(s.GetTask())
 	img, err := e.cfg.Runtime.Image(ctx, main.GetImage(), s.GetPlatform())
@@ -89,10 +89,10 @@ func resolve(ctx context.Context, e *Engine, s *standalonepb.Spec) (record, erro
 		}
 		*ref = peer.id
 	}
-	if err := checkEndpoints(ctx, e, s.GetEndpoints()); err != nil {
+	if err := e.checkEndpoints(ctx, s.GetEndpoints()); err != nil {
 		return record{}, asInvalid(err)
 	}
-	mounts, err := resolveMounts(ctx, e, s, img)
+	mounts, err := e.resolveMounts(ctx, s, img)
 	containerID := id.NewStandalone()
 	return record{image: img, state: &standalonepb.Container{
 		Id: containerID, CreatedAt: timestamppb.Now(), Spec: s, ImageDigest: img.Digest.String(), Mounts: mounts,
@@ -123,7 +123,7 @@ func asInvalid(err error) error {
 }
 
 // checkEndpoints checks that the networks exist and are distinct, and that the targets of legacy links exist.
-func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.EndpointSpec) error {
+func (e *Engine) checkEndpoints(ctx context.Context, endpoints []*standalonepb.EndpointSpec) error {
 	var networks []string
 	for _, endpoint := range endpoints {
 		networkID, err := e.cfg.Networks.Check(ctx, endpoint)
@@ -134,7 +134,7 @@ func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.En
 			return errtext.Invalidf("network %s is specified more than once", endpoint.GetNetwork())
 		}
 		networks = append(networks, networkID)
-		nameDefaultBridge(ctx, e, endpoint, networkID)
+		e.nameDefaultBridge(ctx, endpoint, networkID)
 	}
 	for _, link := range legacyLinks(endpoints) {
 		ref, _, _ := strings.Cut(link, ":")
@@ -146,7 +146,7 @@ func checkEndpoints(ctx context.Context, e *Engine, endpoints []*standalonepb.En
 }
 
 // networkWarnings describes the node's findings that break a container's networks.
-func networkWarnings(ctx context.Context, e *Engine, s *standalonepb.Spec) []string {
+func (e *Engine) networkWarnings(ctx context.Context, s *standalonepb.Spec) []string {
 	if e.cfg.BridgeWarnings == nil || s.GetNetworkMode() != ownNetwork {
 		return nil
 	}
@@ -173,7 +173,7 @@ func warningsOf(r record) (warnings []string) {
 }
 
 // createResources creates a container's record, volumes and file system, or none of them.
-func createResources(ctx context.Context, e *Engine, r record) (err error) {
+func (e *Engine) createResources(ctx context.Context, r record) (err error) {
 	var volumes []string
 	defer func() {
 		if err != nil {

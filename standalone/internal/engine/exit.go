@@ -30,9 +30,9 @@ const maxRetryDelay = 10 * time.Second
 
 // monitor runs a container's health checks and handles its exit, in the background. The caller holds c.busy.
 func (c *container) monitor(ctx context.Context) {
-	startChecks(ctx, c)
+	c.startChecks(ctx)
 	c.e.workers.start(ctx, func(ctx context.Context) {
-		exit := awaitExit(ctx, c)
+		exit := c.awaitExit(ctx)
 		unlock, err := c.lock(ctx, c.busy)
 		if err != nil {
 			return // the daemon is stopping; the next daemon will detect the container's exit
@@ -45,7 +45,7 @@ func (c *container) monitor(ctx context.Context) {
 }
 
 // watchOOM reports the containers that run out of memory, until ctx is done. Their main process may keep running.
-func watchOOM(ctx context.Context, e *Engine) {
+func (e *Engine) watchOOM(ctx context.Context) {
 	for ctx.Err() == nil {
 		err := e.cfg.Runtime.WatchOOM(ctx, func(containerID string) {
 			if c, err := e.byID(containerID); err == nil {
@@ -77,7 +77,7 @@ func (c *container) recordOOM(ctx context.Context) {
 }
 
 // awaitExit waits for the exit of a container's process. The result is meaningless if ctx is done.
-func awaitExit(ctx context.Context, c *container) containerd.Exit {
+func (c *container) awaitExit(ctx context.Context) containerd.Exit {
 	exit, err := c.e.cfg.Runtime.Wait(ctx, c.id)
 	if err != nil {
 		if !errdefs.IsNotFound(err) {
@@ -120,12 +120,12 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 	}
 	c.free(ctx)
 	if !again {
-		yieldStorage(c)
+		c.yieldStorage()
 	}
 	if unreported {
 		c.emit("oom", nil)
 	}
-	emitVolumes(c.e, s, false)
+	c.e.emitVolumes(s, false)
 	// Emit the event before publishing the new state. A stop request waits for that state before it emits its own
 	// events, so those events follow the die event.
 	c.emit(event.Die, map[string]string{event.ExitCode: strconv.Itoa(int(exit.Code)), "execDuration": strconv.Itoa(int(ran.Seconds()))})
@@ -137,7 +137,7 @@ func (c *container) finish(ctx context.Context, exit containerd.Exit) (delay tim
 }
 
 // yieldStorage lets waiting tasks take over the storage of a stopped container, unless a user is restarting it.
-func yieldStorage(c *container) {
+func (c *container) yieldStorage() {
 	if c.restarts.Load() == 0 {
 		c.e.cfg.Users.ContainerExited(c.id)
 	}
@@ -188,7 +188,7 @@ func (c *container) restartByPolicy(ctx context.Context) {
 // cancelRestart ends the delay of a restarting container. s is a copy of its state. The caller holds c.busy.
 func (c *container) cancelRestart(ctx context.Context, s *standalonepb.Container) {
 	c.stopRestart()
-	yieldStorage(c)
+	c.yieldStorage()
 	s.State = exited
 	c.record(ctx, s)
 	c.publish(version{state: s, exit: true})

@@ -45,7 +45,7 @@ func (k streak) loop(c *container, s *standalonepb.Container, now time.Time) pro
 	hasDependencies := pod.Main(s.GetSpec().GetTask()).GetLabels()["com.docker.compose.depends_on"] != ""
 	return probation.Loop{
 		Process: k.process, Lifetime: k.lifetime, Age: now.Sub(s.GetCreatedAt().AsTime()), HasDependencies: hasDependencies,
-		IsPublished: len(s.GetSpec().GetPorts()) > 0, Listens: len(exposedPorts(c, s)) > 0 && !hasDependencies,
+		IsPublished: len(s.GetSpec().GetPorts()) > 0, Listens: len(c.exposedPorts(s)) > 0 && !hasDependencies,
 	}
 }
 

@@ -15,21 +15,21 @@ import (
 const healthLogLength = 5
 
 // healthCheck returns a container's health check, or nil.
-func healthCheck(c *container) *clusterpb.HealthCheck {
+func (c *container) healthCheck() *clusterpb.HealthCheck {
 	return containerd.HealthCheck(pod.Main(c.get().GetSpec().GetTask()), c.image)
 }
 
 // initialHealth returns the health of a newly started process, or nil if the container has no check.
-func initialHealth(c *container, s *standalonepb.Container) *clusterpb.HealthStatus {
-	if healthCheck(c) == nil {
+func (c *container) initialHealth(s *standalonepb.Container) *clusterpb.HealthStatus {
+	if c.healthCheck() == nil {
 		return nil
 	}
 	return &clusterpb.HealthStatus{State: clusterpb.HealthStatus_STATE_STARTING, Log: s.GetStatus().GetHealth().GetLog()}
 }
 
 // startChecks runs the health check of a running container until stopChecks is called. The caller holds c.busy.
-func startChecks(ctx context.Context, c *container) {
-	s, check := c.get(), healthCheck(c)
+func (c *container) startChecks(ctx context.Context) {
+	s, check := c.get(), c.healthCheck()
 	if check == nil || s.GetState() != running {
 		return
 	}
@@ -48,13 +48,13 @@ func startChecks(ctx context.Context, c *container) {
 		// Run returns when the container becomes unhealthy. Call it again, because the container keeps running and may
 		// recover.
 		for ctx.Err() == nil {
-			checker.Run(ctx, tracker, func(t *health.Tracker) { recordHealth(ctx, c, t.Status()) })
+			checker.Run(ctx, tracker, func(t *health.Tracker) { c.recordHealth(ctx, t.Status()) })
 		}
 	})
 }
 
 // recordHealth adds the last result of a tracker to a container. Only a change of the health state is saved.
-func recordHealth(ctx context.Context, c *container, now *clusterpb.HealthStatus) {
+func (c *container) recordHealth(ctx context.Context, now *clusterpb.HealthStatus) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {
 		return

@@ -30,8 +30,8 @@ func volumeName(m *clusterpb.Mount) string { return m.GetVolume().GetVolume().Ge
 
 // resolveMounts returns a container's mounts. For each path, the spec takes precedence over volumes_from, and
 // volumes_from takes precedence over the image.
-func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *images.Image) ([]*clusterpb.Mount, error) {
-	inherited, err := volumesFrom(e, s.GetVolumesFrom())
+func (e *Engine) resolveMounts(ctx context.Context, s *standalonepb.Spec, img *images.Image) ([]*clusterpb.Mount, error) {
+	inherited, err := e.volumesFrom(s.GetVolumesFrom())
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *im
 		if m.Target = spec.MountPath(m); slices.ContainsFunc(list, func(o *clusterpb.Mount) bool { return o.GetTarget() == m.GetTarget() }) {
 			continue
 		}
-		if err := resolveSource(ctx, e, s, m); err != nil {
+		if err := e.resolveSource(ctx, s, m); err != nil {
 			return nil, err
 		}
 		list = append(list, m)
@@ -62,7 +62,7 @@ func resolveMounts(ctx context.Context, e *Engine, s *standalonepb.Spec, img *im
 
 // resolveSource generates a name for an anonymous volume. For a bind mount or an image mount, it checks that the source
 // exists or will be created.
-func resolveSource(ctx context.Context, e *Engine, s *standalonepb.Spec, m *clusterpb.Mount) error {
+func (e *Engine) resolveSource(ctx context.Context, s *standalonepb.Spec, m *clusterpb.Mount) error {
 	switch from := m.GetSource().(type) {
 	case *clusterpb.Mount_Volume:
 		if v := from.Volume.GetVolume(); v.GetName() == "" {
@@ -84,7 +84,7 @@ func resolveSource(ctx context.Context, e *Engine, s *standalonepb.Spec, m *clus
 }
 
 // volumesFrom returns the volumes and bind mounts of other containers. The mounts of the last container come first.
-func volumesFrom(e *Engine, entries []string) (list []*clusterpb.Mount, err error) {
+func (e *Engine) volumesFrom(entries []string) (list []*clusterpb.Mount, err error) {
 	for _, entry := range slices.Backward(entries) {
 		ref, mode, _ := strings.Cut(entry, ":")
 		if mode != "" && mode != "ro" && mode != "rw" {
@@ -149,7 +149,7 @@ func removeVolumes(store Volumes, names []string) (err error) {
 }
 
 // emitVolumes publishes the mount or unmount event of each of a container's volumes.
-func emitVolumes(e *Engine, s *standalonepb.Container, mounted bool) {
+func (e *Engine) emitVolumes(s *standalonepb.Container, mounted bool) {
 	for _, m := range s.GetMounts() {
 		if m.GetVolume() == nil {
 			continue

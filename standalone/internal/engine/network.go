@@ -32,13 +32,13 @@ const (
 )
 
 // attach makes the network namespace of a container match s, and stores the result in s.
-func attach(ctx context.Context, c *container, s *standalonepb.Container) (err error) {
+func (c *container) attach(ctx context.Context, s *standalonepb.Container) (err error) {
 	if s.GetSpec().GetNetworkMode() != ownNetwork {
 		return nil
 	}
 	want := proto.CloneOf(s)
 	if s.GetSpec().GetPublishAll() {
-		for _, p := range exposedPorts(c, s) {
+		for _, p := range c.exposedPorts(s) {
 			if !slices.ContainsFunc(s.GetSpec().GetPorts(), func(b *standalonepb.PortBinding) bool { return comparePorts(b, p) == 0 }) {
 				want.Spec.Ports = append(want.Spec.Ports, p)
 			}
@@ -50,7 +50,7 @@ func attach(ctx context.Context, c *container, s *standalonepb.Container) (err e
 
 // exposedPorts returns the ports that a container's image or spec exposes or publishes, sorted by protocol and number.
 // Invalid entries are skipped.
-func exposedPorts(c *container, s *standalonepb.Container) (ports []*standalonepb.PortBinding) {
+func (c *container) exposedPorts(s *standalonepb.Container) (ports []*standalonepb.PortBinding) {
 	for _, p := range s.GetSpec().GetPorts() {
 		ports = append(ports, &standalonepb.PortBinding{Protocol: p.GetProtocol(), Target: p.GetTarget()})
 	}
@@ -70,7 +70,7 @@ func comparePorts(a, b *standalonepb.PortBinding) int {
 }
 
 // describeRun returns the runtime's description of a container whose networks are attached.
-func describeRun(c *container, s *standalonepb.Container) (d containerd.Container, err error) {
+func (c *container) describeRun(s *standalonepb.Container) (d containerd.Container, err error) {
 	d = describe(s, c.image)
 	d.Netns = s.GetNetwork().GetNetns()
 	d.DirectDNS = !slices.ContainsFunc(s.GetNetwork().GetEndpoints(), func(e *standalonepb.Endpoint) bool { return e.GetNetworkName() != defaultBridge })
@@ -83,7 +83,7 @@ func describeRun(c *container, s *standalonepb.Container) (d containerd.Containe
 	}
 	for _, link := range legacyLinks(s.GetSpec().GetEndpoints()) {
 		// A broken link is not an error for a running container.
-		if failed := applyLink(c.e, s, link, t); failed != nil && !hasProcess(c.get()) {
+		if failed := c.e.applyLink(s, link, t); failed != nil && !hasProcess(c.get()) {
 			return d, failed
 		}
 	}
@@ -92,7 +92,7 @@ func describeRun(c *container, s *standalonepb.Container) (d containerd.Containe
 
 // joinPeers adds a container's peers to its description. A peer is another container whose namespace this container
 // joins.
-func joinPeers(e *Engine, s *standalonepb.Spec, d *containerd.Container) (err error) {
+func (e *Engine) joinPeers(s *standalonepb.Spec, d *containerd.Container) (err error) {
 	join := func(kind, containerID string) (*containerd.Peer, *standalonepb.Container) {
 		if containerID == "" || err != nil {
 			return nil, nil
@@ -189,7 +189,7 @@ func addresses(e *standalonepb.Endpoint) (list []string) {
 // nameDefaultBridge replaces an endpoint's reference to the default bridge with that bridge's name, if the endpoint has
 // links. Legacy links are recognized only by that name, not by the bridge's ID. networkID is the network that the
 // endpoint refers to.
-func nameDefaultBridge(ctx context.Context, e *Engine, endpoint *standalonepb.EndpointSpec, networkID string) {
+func (e *Engine) nameDefaultBridge(ctx context.Context, endpoint *standalonepb.EndpointSpec, networkID string) {
 	if len(endpoint.GetLinks()) == 0 {
 		return
 	}
@@ -209,7 +209,7 @@ func legacyLinks(endpoints []*standalonepb.EndpointSpec) []string {
 }
 
 // networkOwner returns the container whose network namespace s uses, or nil if that container was removed.
-func networkOwner(e *Engine, s *standalonepb.Container) *standalonepb.Container {
+func (e *Engine) networkOwner(s *standalonepb.Container) *standalonepb.Container {
 	for s.GetSpec().GetNetworkContainer() != "" {
 		s, _ = e.Get(s.GetSpec().GetNetworkContainer())
 	}
@@ -217,7 +217,7 @@ func networkOwner(e *Engine, s *standalonepb.Container) *standalonepb.Container 
 }
 
 // applyLink adds the hosts and the environment variables of a legacy link, CONTAINER[:ALIAS], to t.
-func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.TaskSpec) error {
+func (e *Engine) applyLink(s *standalonepb.Container, link string, t *clusterpb.TaskSpec) error {
 	ref, alias, _ := strings.Cut(link, ":")
 	target, err := e.byRef(ref)
 	if err != nil {
@@ -226,7 +226,7 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 	peer := target.get()
 	alias = path.Base(cmp.Or(alias, ref))
 	name := "/" + s.GetName() + "/" + alias
-	owner := networkOwner(e, peer)
+	owner := e.networkOwner(peer)
 	at := slices.IndexFunc(owner.GetNetwork().GetEndpoints(), func(e *standalonepb.Endpoint) bool {
 		return e.GetNetworkName() == defaultBridge && len(e.GetAddresses()) > 0
 	})
@@ -248,7 +248,7 @@ func applyLink(e *Engine, s *standalonepb.Container, link string, t *clusterpb.T
 	}
 	prefix := strings.ReplaceAll(strings.ToUpper(alias), "-", "_")
 	env := []string{prefix + "_NAME=" + name}
-	for i, p := range exposedPorts(target, peer) {
+	for i, p := range target.exposedPorts(peer) {
 		key, url := fmt.Sprintf("%s_PORT_%d_%s", prefix, p.GetTarget(), strings.ToUpper(p.GetProtocol())), fmt.Sprintf("%s://%s:%d", p.GetProtocol(), addrs[0], p.GetTarget())
 		if i == 0 {
 			env = append(env, prefix+"_PORT="+url)

@@ -18,7 +18,7 @@ func (c *container) remove(ctx context.Context, force, volumes bool) error {
 		s := c.get()
 		switch {
 		case isActive(s) && force:
-			if err := kill(ctx, c); err != nil {
+			if err := c.kill(ctx); err != nil {
 				return fmt.Errorf("cannot remove container %q: %w", s.GetName(), err)
 			}
 		case s.GetState() == paused:
@@ -27,14 +27,14 @@ func (c *container) remove(ctx context.Context, force, volumes bool) error {
 			return errtext.Preconditionf("cannot remove container %q: container is %s: stop the container before removing or force remove", s.GetName(), stateName(s))
 		}
 		// The container may start again before removeInactive takes the locks. The loop then repeats.
-		if done, err := removeInactive(ctx, c, volumes); done || err != nil {
+		if done, err := c.removeInactive(ctx, volumes); done || err != nil {
 			return err
 		}
 	}
 }
 
 // removeInactive removes a container unless it is active. A container that is already gone counts as removed.
-func removeInactive(ctx context.Context, c *container, volumes bool) (done bool, err error) {
+func (c *container) removeInactive(ctx context.Context, volumes bool) (done bool, err error) {
 	unlock, err := c.lock(ctx, c.files, c.busy)
 	if errdefs.IsNotFound(err) {
 		return true, nil
@@ -55,7 +55,7 @@ func removeInactive(ctx context.Context, c *container, volumes bool) (done bool,
 // autoRemove removes an inactive container in the background, as soon as its locks are free.
 func (c *container) autoRemove(ctx context.Context) {
 	c.e.workers.start(ctx, func(ctx context.Context) {
-		_, err := removeInactive(ctx, c, true)
+		_, err := c.removeInactive(ctx, true)
 		c.warn(ctx, "remove", err)
 	})
 }
@@ -66,7 +66,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 	e, s := c.e, c.edit()
 	s.State, s.Status.Err = removing, ""
 	c.publish(version{state: s})
-	if err := deleteResources(ctx, c); err != nil {
+	if err := c.deleteResources(ctx); err != nil {
 		s = c.edit()
 		s.Status.Err = err.Error()
 		c.publish(version{state: s})
@@ -90,7 +90,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 }
 
 // deleteResources marks a container's record as removed, and deletes its resources.
-func deleteResources(ctx context.Context, c *container) error {
+func (c *container) deleteResources(ctx context.Context) error {
 	e := c.e
 	// Ignore a missing record, because an earlier attempt may already have renamed it.
 	if err := e.records.rename(c.id, live, removed); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -18,7 +18,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	defer e.workers.close()
 	backoff := wait.Jittered(100*time.Millisecond, 10*time.Second)
 	for {
-		err := restore(ctx, e)
+		err := e.restore(ctx)
 		if err == nil || ctx.Err() != nil {
 			break
 		}
@@ -26,14 +26,14 @@ func (e *Engine) Run(ctx context.Context) error {
 		e.cfg.Log.WarnContext(ctx, "cannot restore the standalone containers: will retry", "in", delay, "err", err)
 		wait.Sleep(ctx, delay)
 	}
-	watchOOM(ctx, e)
+	e.watchOOM(ctx)
 	return nil
 }
 
 // restore reconciles the records with the processes. If it fails, no container has been changed.
-func restore(ctx context.Context, e *Engine) error {
+func (e *Engine) restore(ctx context.Context) error {
 	all := slices.DeleteFunc(e.all(), func(c *container) bool { return c.damage != nil })
-	processes, err := findProcesses(ctx, e, all)
+	processes, err := e.findProcesses(ctx, all)
 	if err != nil {
 		return err
 	}
@@ -46,20 +46,20 @@ func restore(ctx context.Context, e *Engine) error {
 	if err := e.cfg.Networks.Restore(ctx, alive); err != nil {
 		return err
 	}
-	if err := purgeRemains(ctx, e); err != nil {
+	if err := e.purgeRemains(ctx); err != nil {
 		return err
 	}
 	var wg sync.WaitGroup
 	for _, c := range all {
-		wg.Go(func() { resume(ctx, c, processes[c.id]) })
+		wg.Go(func() { c.resume(ctx, processes[c.id]) })
 	}
 	wg.Wait()
-	restartAll(ctx, e, all)
+	e.restartAll(ctx, all)
 	close(e.restored)
 	return nil
 }
 
-func findProcesses(ctx context.Context, e *Engine, all []*container) (map[string]containerd.Process, error) {
+func (e *Engine) findProcesses(ctx context.Context, all []*container) (map[string]containerd.Process, error) {
 	if len(all) == 0 {
 		return nil, nil //nolint:nilnil // without containers, there is no need to wait for containerd
 	}
@@ -73,7 +73,7 @@ func findProcesses(ctx context.Context, e *Engine, all []*container) (map[string
 }
 
 // purgeRemains cleans up after the previous daemon. It completes unfinished removals and undoes unfinished creations.
-func purgeRemains(ctx context.Context, e *Engine) error {
+func (e *Engine) purgeRemains(ctx context.Context) error {
 	for _, suffix := range []string{creating, removed} {
 		list, err := e.records.list(suffix)
 		if err != nil {
@@ -96,7 +96,7 @@ func purgeRemains(ctx context.Context, e *Engine) error {
 
 // resume restores a container whose process is in the state p. If the container must be started, resume only sets its
 // state to RESTARTING.
-func resume(ctx context.Context, c *container, p containerd.Process) {
+func (c *container) resume(ctx context.Context, p containerd.Process) {
 	unlock, err := c.lock(ctx, c.busy)
 	if err != nil {
 		return
@@ -118,7 +118,7 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 		c.monitor(ctx)
 		return
 	case hasProcess(s):
-		if exit := awaitExit(ctx, c); ctx.Err() == nil {
+		if exit := c.awaitExit(ctx); ctx.Err() == nil {
 			c.finish(ctx, exit)
 		}
 	case s.GetSpec().GetAutoRemove() && s.GetState() != created:
@@ -138,7 +138,7 @@ func resume(ctx context.Context, c *container, p containerd.Process) {
 
 // restartAll starts the restarting containers in the background. If a container depends on older containers through a
 // shared namespace or a link, it waits for those containers first.
-func restartAll(ctx context.Context, e *Engine, all []*container) {
+func (e *Engine) restartAll(ctx context.Context, all []*container) {
 	slices.SortFunc(all, func(a, b *container) int {
 		return a.get().GetCreatedAt().AsTime().Compare(b.get().GetCreatedAt().AsTime())
 	})

@@ -28,7 +28,7 @@ func (s Server) StartContainer(ctx context.Context, r *standalonepb.StartContain
 	if err != nil {
 		return nil, err
 	}
-	warnings := networkWarnings(ctx, s.Engine, c.get().GetSpec())
+	warnings := s.Engine.networkWarnings(ctx, c.get().GetSpec())
 	unchanged, err := c.start(ctx)
 	return &standalonepb.StartContainerResponse{Unchanged: unchanged, Warnings: warnings}, err
 }
@@ -66,10 +66,10 @@ func (s Server) RenameContainer(ctx context.Context, r *standalonepb.RenameConta
 	var old string
 	err := s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
 		old = c.get().GetName()
-		return rename(ctx, c, r.GetName())
+		return c.rename(ctx, r.GetName())
 	})
 	if err == nil {
-		relink(context.WithoutCancel(ctx), s.Engine, old, r.GetContainerId())
+		s.Engine.relink(context.WithoutCancel(ctx), old, r.GetContainerId())
 	}
 	return &standalonepb.RenameContainerResponse{}, err
 }
@@ -81,7 +81,7 @@ func (s Server) UpdateContainer(ctx context.Context, r *standalonepb.UpdateConta
 		if base := r.GetBaseDockerConfig(); len(base) > 0 && !bytes.Equal(base, c.get().GetSpec().GetDockerConfig()) {
 			return fmt.Errorf("container %s was updated concurrently: %w", c.id, errdefs.ErrConflict)
 		}
-		resp.Warnings, err = update(ctx, c, r.GetSpec())
+		resp.Warnings, err = c.update(ctx, r.GetSpec())
 		return err
 	})
 }
@@ -89,14 +89,14 @@ func (s Server) UpdateContainer(ctx context.Context, r *standalonepb.UpdateConta
 // ConnectContainer implements LifecycleService.
 func (s Server) ConnectContainer(ctx context.Context, r *standalonepb.ConnectContainerRequest) (*standalonepb.ConnectContainerResponse, error) {
 	return &standalonepb.ConnectContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
-		return connect(ctx, c, r.GetEndpoint(), r.GetReplace())
+		return c.connect(ctx, r.GetEndpoint(), r.GetReplace())
 	})
 }
 
 // DisconnectContainer implements LifecycleService.
 func (s Server) DisconnectContainer(ctx context.Context, r *standalonepb.DisconnectContainerRequest) (*standalonepb.DisconnectContainerResponse, error) {
 	return &standalonepb.DisconnectContainerResponse{}, s.Engine.change(ctx, r.GetContainerId(), func(ctx context.Context, c *container) error {
-		return disconnect(ctx, c, r.GetNetwork())
+		return c.disconnect(ctx, r.GetNetwork())
 	})
 }
 

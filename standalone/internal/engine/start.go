@@ -57,7 +57,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 	err := c.e.cfg.Users.AdmitContainer(ctx, Task(s), s.GetState() == restarting)
 	ctx = context.WithoutCancel(ctx) // a client that disconnects must not leave a partially started container
 	if err == nil {
-		err = startProcess(ctx, c, s)
+		err = c.startProcess(ctx, s)
 	}
 	if err != nil {
 		transient := errdefs.IsUnavailable(err)
@@ -81,7 +81,7 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 		return err
 	}
 	c.publish(version{state: s})
-	emitVolumes(c.e, s, true)
+	c.e.emitVolumes(s, true)
 	c.emit("start", nil)
 	c.monitor(ctx)
 	return nil
@@ -90,24 +90,24 @@ func (c *container) launch(ctx context.Context, s *standalonepb.Container) error
 // startProcess creates a container's network namespace and process, and updates s. The record is saved before the
 // process executes its first instruction, so the next daemon never finds a running process whose sandbox is not
 // recorded.
-func startProcess(ctx context.Context, c *container, s *standalonepb.Container) error {
+func (c *container) startProcess(ctx context.Context, s *standalonepb.Container) error {
 	cfg := c.e.cfg
 	if err := c.demand(ctx); err != nil {
 		return err
 	}
-	if err := attach(ctx, c, s); err != nil {
+	if err := c.attach(ctx, s); err != nil {
 		return fmt.Errorf("failed to set up container networking: %w", err)
 	}
-	d, err := describeRun(c, s)
+	d, err := c.describeRun(s)
 	if err == nil {
-		err = joinPeers(c.e, s.GetSpec(), &d)
+		err = c.e.joinPeers(s.GetSpec(), &d)
 	}
 	if err != nil {
 		return err
 	}
 	s.State, s.StoppedByUser, s.FailingStreak = running, false, 0
 	s.Status = &clusterpb.ContainerStatus{
-		Id: c.id, State: pod.Running, StartedAt: timestamppb.Now(), FinishedAt: s.GetStatus().GetFinishedAt(), Health: initialHealth(c, s),
+		Id: c.id, State: pod.Running, StartedAt: timestamppb.Now(), FinishedAt: s.GetStatus().GetFinishedAt(), Health: c.initialHealth(s),
 	}
 	saved := make(chan error, 1)
 	go func() { saved <- c.save(s) }()

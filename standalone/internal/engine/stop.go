@@ -30,7 +30,7 @@ func (e *Engine) Kill(ctx context.Context, id string, sig syscall.Signal) error 
 	if err != nil {
 		return err
 	}
-	v, err := c.signal(ctx, sig, sig == syscall.SIGKILL || sig == stopSignal(c))
+	v, err := c.signal(ctx, sig, sig == syscall.SIGKILL || sig == c.stopSignal())
 	switch {
 	case err != nil:
 		return err
@@ -45,7 +45,7 @@ func (e *Engine) Kill(ctx context.Context, id string, sig syscall.Signal) error 
 func errNotRunning(id string) error { return errtext.Preconditionf("container %s is not running", id) }
 
 // stopSignal returns the spec's stop signal, or else the image's. The default is SIGTERM.
-func stopSignal(c *container) syscall.Signal {
+func (c *container) stopSignal() syscall.Signal {
 	sig, _ := spec.Signal(cmp.Or(pod.Main(c.get().GetSpec().GetTask()).GetStopSignal(), c.image.Config.StopSignal))
 	return cmp.Or(sig, syscall.SIGTERM) // sig is 0 if the stop signal is unset or invalid
 }
@@ -84,7 +84,7 @@ func (c *container) signal(ctx context.Context, sig syscall.Signal, stop bool) (
 	}
 	c.emit(event.Kill, map[string]string{"signal": strconv.Itoa(int(sig))})
 	if stop && s.GetState() == paused {
-		c.warn(ctx, "unpause", setPaused(ctx, c, false))
+		c.warn(ctx, "unpause", c.setPaused(ctx, false))
 	}
 	return before, nil
 }
@@ -100,7 +100,7 @@ func awaitKilled(ctx context.Context, v *version) error {
 // stop sends the stop signal, kills the container after its grace period, and waits for its exit. As in Docker, the
 // stop continues if the client disconnects. unchanged is true if the container was not active.
 func (c *container) stop(ctx context.Context, o *standalonepb.StopOptions) (unchanged bool, err error) {
-	sig, timeout := stopSignal(c), spec.StopGracePeriod(pod.Main(c.get().GetSpec().GetTask()))
+	sig, timeout := c.stopSignal(), spec.StopGracePeriod(pod.Main(c.get().GetSpec().GetTask()))
 	if o.GetSignal() != "" {
 		if sig, err = spec.Signal(o.GetSignal()); err != nil {
 			return false, err
@@ -114,7 +114,7 @@ func (c *container) stop(ctx context.Context, o *standalonepb.StopOptions) (unch
 		return true, err
 	}
 	stopped := make(chan error, 1)
-	c.e.workers.start(ctx, func(ctx context.Context) { stopped <- awaitStopped(ctx, c, v, timeout) })
+	c.e.workers.start(ctx, func(ctx context.Context) { stopped <- c.awaitStopped(ctx, v, timeout) })
 	select {
 	case err = <-stopped:
 		return false, err
@@ -125,7 +125,7 @@ func (c *container) stop(ctx context.Context, o *standalonepb.StopOptions) (unch
 
 // awaitStopped waits for the exit that follows v. It kills the container after the timeout. A negative timeout means no
 // limit.
-func awaitStopped(ctx context.Context, c *container, v *version, timeout time.Duration) error {
+func (c *container) awaitStopped(ctx context.Context, v *version, timeout time.Duration) error {
 	grace := ctx
 	if timeout >= 0 {
 		var cancel context.CancelFunc
@@ -133,7 +133,7 @@ func awaitStopped(ctx context.Context, c *container, v *version, timeout time.Du
 		defer cancel()
 	}
 	if _, err := v.await(grace, isExit); err != nil {
-		if err := kill(ctx, c); err != nil {
+		if err := c.kill(ctx); err != nil {
 			return err
 		}
 	}
@@ -142,7 +142,7 @@ func awaitStopped(ctx context.Context, c *container, v *version, timeout time.Du
 }
 
 // kill kills a container if it is active, and waits for its exit.
-func kill(ctx context.Context, c *container) error {
+func (c *container) kill(ctx context.Context) error {
 	v, err := c.signal(ctx, syscall.SIGKILL, true)
 	if v != nil {
 		return awaitKilled(ctx, v)
@@ -188,7 +188,7 @@ func (e *Engine) Pause(ctx context.Context, id string) error {
 		case s.GetState() != running:
 			return errNotRunning(id)
 		}
-		return setPaused(ctx, c, true)
+		return c.setPaused(ctx, true)
 	})
 }
 
@@ -198,13 +198,13 @@ func (e *Engine) Unpause(ctx context.Context, id string) error {
 		if c.get().GetState() != paused {
 			return errtext.Preconditionf("Container %s is not paused", id)
 		}
-		return setPaused(ctx, c, false)
+		return c.setPaused(ctx, false)
 	})
 }
 
 // setPaused freezes or thaws a container. The state is not saved, because the next daemon reads it from the runtime.
 // The caller holds c.busy.
-func setPaused(ctx context.Context, c *container, pause bool) error {
+func (c *container) setPaused(ctx context.Context, pause bool) error {
 	s, apply, action := c.edit(), c.e.cfg.Runtime.Thaw, event.Unpause
 	if s.State = running; pause {
 		s.State, apply, action = paused, c.e.cfg.Runtime.Freeze, event.Pause
@@ -215,7 +215,7 @@ func setPaused(ctx context.Context, c *container, pause bool) error {
 	c.publish(version{state: s})
 	c.emit(action, nil)
 	if c.stopChecks(); !pause {
-		startChecks(ctx, c)
+		c.startChecks(ctx)
 	}
 	return nil
 }

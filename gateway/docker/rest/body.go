@@ -42,7 +42,7 @@ func (c *Call) Warnings(more ...string) []string { return slices.Concat(c.warnin
 
 // discardBody briefly drains the rest of the body. net/http does not drain it if the connection will be closed. A
 // client that is still writing would then see a broken pipe instead of the response.
-func discardBody(c *Call) {
+func (c *Call) discardBody() {
 	control := http.NewResponseController(c.w)
 	if c.Request.Close && control.SetReadDeadline(time.Now().Add(lingerTimeout)) == nil {
 		_, _ = io.CopyN(io.Discard, c.Request.Body, maxBody) // best effort

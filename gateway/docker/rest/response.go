@@ -22,7 +22,7 @@ func (c *Call) Warn(warnings []string) {
 
 // Status responds without a body. It returns nil, so that a handler can end with "return c.Status(...)".
 func (c *Call) Status(status int) error {
-	discardBody(c)
+	c.discardBody()
 	c.w.WriteHeader(status)
 	c.finish = abortOnError
 	return nil
@@ -53,7 +53,7 @@ func List[T, D any](c *Call, items []T, convert func(T) D) error {
 
 // document starts a non-streaming response and sets a deadline for writing it.
 func (c *Call) document(status int, contentType string) io.Writer {
-	discardBody(c)
+	c.discardBody()
 	_ = http.NewResponseController(c.w).SetWriteDeadline(time.Now().Add(transferTimeout)) // a closed connection fails the write too
 	c.begin(status, contentType)
 	return c.w

@@ -40,7 +40,7 @@ func (s *Server) newDeletion(key view.Key, options *metav1.DeleteOptions, warn f
 	}
 }
 
-func parseDeleteOptions(r *request) (*metav1.DeleteOptions, error) {
+func (r *request) parseDeleteOptions() (*metav1.DeleteOptions, error) {
 	var options metav1.DeleteOptions
 	data, err := r.objectBody()
 	if err = cmp.Or(err, r.options(&options)); err != nil {
@@ -55,7 +55,7 @@ func parseDeleteOptions(r *request) (*metav1.DeleteOptions, error) {
 }
 
 func (s *Server) delete(ctx context.Context, r *request) error {
-	options, err := parseDeleteOptions(r)
+	options, err := r.parseDeleteOptions()
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 	err = d.executeWithTombstones(ctx)
 	if apierrors.IsNotFound(err) {
 		if uid, ok := d.takeTombstone(ctx); ok {
-			return respondDeleted(r, uid)
+			return r.respondDeleted(uid)
 		}
 	}
 	if err != nil {
@@ -77,10 +77,10 @@ func (s *Server) delete(ctx context.Context, r *request) error {
 	if view.IsProvided(d.key) { // the object returns, maybe with the same UID, and kubectl waits until the deleted UID is gone
 		d.live.SetUID(uuid.NewUUID())
 	}
-	return respondDeleted(r, d.live.GetUID())
+	return r.respondDeleted(d.live.GetUID())
 }
 
-func respondDeleted(r *request, uid types.UID) error {
+func (r *request) respondDeleted(uid types.UID) error {
 	return writeJSON(r.w, http.StatusOK, &metav1.Status{
 		TypeMeta: v1Type("Status"), Status: metav1.StatusSuccess,
 		Details: &metav1.StatusDetails{Name: r.name, Group: r.resource.Group, Kind: r.resource.Plural, UID: uid},
@@ -88,8 +88,8 @@ func respondDeleted(r *request, uid types.UID) error {
 }
 
 func (s *Server) deleteCollection(ctx context.Context, r *request) error {
-	options, errOptions := parseDeleteOptions(r)
-	sel, errSelection := parseSelection(r)
+	options, errOptions := r.parseDeleteOptions()
+	sel, errSelection := r.parseSelection()
 	e, errEncoder := newEncoder(r)
 	if err := cmp.Or(errOptions, errSelection, errEncoder, s.checkWrite(ctx, r.resource, r.stack())); err != nil {
 		return err

@@ -38,7 +38,7 @@ type edit struct {
 	object kinds.Object
 }
 
-func parseEdit(r *request) (*edit, error) {
+func (r *request) parseEdit() (*edit, error) {
 	e := &edit{request: r}
 	if err := r.options(&e.PatchOptions); err != nil {
 		return nil, err
@@ -83,7 +83,7 @@ func (r *request) isCreation() bool {
 // rejects that attempt, the error may be due to an outdated cache, or may reveal other objects. In that case, put calls
 // authorize and repeats the creation.
 func (s *Server) put(ctx context.Context, r *request) error {
-	e, err := parseEdit(r)
+	e, err := r.parseEdit()
 	if err != nil {
 		return err
 	}

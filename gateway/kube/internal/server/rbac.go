@@ -32,7 +32,7 @@ func (r *request) action() *kubepb.Action {
 	case r.isStream() && r.subresource != "log":
 		a.Verb = verbCreate // a WebSocket starts with GET, but is not a read
 	case r.name == "" && r.resource.Group != metricsGroup && (r.verb == verbList || r.verb == verbWatch):
-		if sel, err := parseSelection(r); err == nil && sel.FieldSelector != nil {
+		if sel, err := r.parseSelection(); err == nil && sel.FieldSelector != nil {
 			a.Name, _ = sel.FieldSelector.RequiresExactMatch("metadata.name")
 		}
 	}

@@ -48,7 +48,7 @@ type selection struct {
 	version cache.Version
 }
 
-func parseSelection(r *request) (*selection, error) {
+func (r *request) parseSelection() (*selection, error) {
 	var sel selection
 	if err := r.options(&sel.ListOptions); err != nil {
 		return nil, err
@@ -73,7 +73,7 @@ func parseSelection(r *request) (*selection, error) {
 }
 
 func (s *Server) list(r *request, visible scope) error {
-	sel, err := parseSelection(r)
+	sel, err := r.parseSelection()
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (s *Server) watch(ctx context.Context, r *request) error {
 	if w.visible, err = s.authorize(ctx, r); err != nil {
 		return err
 	}
-	sel, err := parseSelection(r)
+	sel, err := r.parseSelection()
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func (p *planner) updateBalancers(before *network.Routing, written kinds.Object)
 func (p *planner) declareBalancers(before, after *network.Routing, balancers []string) {
 	mayBeMissing := make(map[string]bool) // by secret
 	for _, name := range balancers {
-		updateBalancer(p, name, after.Routes[name])
+		p.updateBalancer(name, after.Routes[name])
 		for _, route := range after.Routes[name] {
 			// Release eb4b120e stored no secrets for options, or for the routes without a backend.
 			for _, secret := range routeopt.Secrets(route) {
@@ -114,7 +114,7 @@ func (p *planner) updateAddresses(old, next kinds.Object) {
 }
 
 // updateBalancer declares a balancer, or removes it if it has neither a Service nor routes.
-func updateBalancer(p *planner, name string, routes []*clusterpb.Route) {
+func (p *planner) updateBalancer(name string, routes []*clusterpb.Route) {
 	b := network.Placeholder(p.objects.Namespace, name, routes)
 	if svc := objects.Get[*corev1.Service](p.objects, name); svc != nil {
 		b = network.Balancer(svc, routes)

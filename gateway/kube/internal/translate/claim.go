@@ -36,13 +36,13 @@ const (
 
 // putClaim declares the volume of a written claim, and returns the claim to store. Only [LateBindings] changes the kind
 // of an existing claim's volume.
-func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
+func (p *planner) putClaim(claim *corev1.PersistentVolumeClaim) *corev1.PersistentVolumeClaim {
 	claim, path := claim.DeepCopy(), field.NewPath("spec")
 	old := objects.Get[*corev1.PersistentVolumeClaim](p.objects, claim.Name)
 	switch {
 	case old == nil || old.UID != claim.UID:
 		p.storage().SetDefaultClass(claim)
-		declareClaim(p, claim, p.storage().Requests(claim), path, &p.report)
+		p.declareClaim(claim, p.storage().Requests(claim), path, &p.report)
 	case claim.Spec.VolumeName != old.Spec.VolumeName, binding.IsStatic(old) && old.Spec.StorageClassName == nil && claim.Spec.StorageClassName != nil:
 		p.report.Reject(path, "volumeName and storageClassName cannot be added to a claim: create a new claim")
 	case binding.IsStatic(old):
@@ -55,7 +55,7 @@ func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.Persisten
 		if late == binding.Matching && binding.Class(claim) != binding.Class(old) {
 			late = p.late // the class selects other volumes, which this write's author may not use
 		}
-		declareOwnVolume(p, claim, late)
+		p.declareOwnVolume(claim, late)
 	}
 	if claim.DeletionTimestamp == nil {
 		checkClaim(p.storage(), claim, path, &p.report)
@@ -64,32 +64,32 @@ func putClaim(p *planner, claim *corev1.PersistentVolumeClaim) *corev1.Persisten
 }
 
 // declareClaim sets the status that a new claim is stored with, and declares its volume.
-func declareClaim(p *planner, claim *corev1.PersistentVolumeClaim, static bool, path *field.Path, r *verdict.Report) {
+func (p *planner) declareClaim(claim *corev1.PersistentVolumeClaim, static bool, path *field.Path, r *verdict.Report) {
 	if static {
 		p.storage().Promise(claim)
-		declarePlaceholder(p, claim)
+		p.declarePlaceholder(claim)
 		return
 	}
-	declareOwnVolume(p, claim, p.late)
+	p.declareOwnVolume(claim, p.late)
 	if v := p.storage().Namesake(claim); v != nil {
 		r.Warn(path.Child("storageClassName"), "the claim has a volume of its own: to use the PersistentVolume %s, create the claim with the class %q",
 			v.Name, v.Spec.StorageClassName)
 	}
 }
 
-func declarePlaceholder(p *planner, claim *corev1.PersistentVolumeClaim) {
+func (p *planner) declarePlaceholder(claim *corev1.PersistentVolumeClaim) {
 	claim.Status = corev1.PersistentVolumeClaimStatus{Phase: corev1.ClaimPending}
-	declareVolume(p, claim, binding.Placeholder(claim))
+	p.declareVolume(claim, binding.Placeholder(claim))
 }
 
-func declareOwnVolume(p *planner, claim *corev1.PersistentVolumeClaim, late binding.Late) {
+func (p *planner) declareOwnVolume(claim *corev1.PersistentVolumeClaim, late binding.Late) {
 	claim.Status = late.Status()
 	v := binding.OwnVolume(claim)
-	recordReclaimPolicy(p, claim, v.GetSpec())
-	declareVolume(p, claim, v)
+	p.recordReclaimPolicy(claim, v.GetSpec())
+	p.declareVolume(claim, v)
 }
 
-func declareVolume(p *planner, claim *corev1.PersistentVolumeClaim, v *clusterpb.DeclaredVolume) {
+func (p *planner) declareVolume(claim *corev1.PersistentVolumeClaim, v *clusterpb.DeclaredVolume) {
 	maps.Copy(v.GetSpec().GetLabels(), policy.Settings(claim.Labels, claim.Annotations))
 	p.declared().Volumes = append(p.declared().Volumes, v)
 }
@@ -124,7 +124,7 @@ func checkStatefulSet(set *appsv1.StatefulSet, r *verdict.Report) {
 	}
 }
 
-func generateClaim(p *planner, set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim, ordinal int) *corev1.PersistentVolumeClaim {
+func (p *planner) generateClaim(set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim, ordinal int) *corev1.PersistentVolumeClaim {
 	claim := generate(p, &corev1.PersistentVolumeClaim{Spec: *template.Spec.DeepCopy()}, set, names.Claim(template.Name, set.Name, strconv.Itoa(ordinal)))
 	claim.Labels, claim.Annotations = merge(template.Labels, set.Spec.Selector.MatchLabels), template.Annotations
 	kinds.Default(claim)
@@ -134,12 +134,12 @@ func generateClaim(p *planner, set *appsv1.StatefulSet, template *corev1.Persist
 
 // isStaticTemplate reports whether the claims of a template may be bound to PersistentVolumes. An existing mount keeps its
 // answer, because a changed mount would replace the pods and would not be authorized for the StatefulSet's author.
-func isStaticTemplate(p *planner, set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim, live *clusterpb.TaskSpec) bool {
+func (p *planner) isStaticTemplate(set *appsv1.StatefulSet, template *corev1.PersistentVolumeClaim, live *clusterpb.TaskSpec) bool {
 	if labels := mountLabels(live, set, template); labels != nil {
 		return kubename.IsStatic(labels)
 	}
 	for ordinal := range min(max(int(valueOr(set.Spec.Replicas, 1)), 1), maxClaims) {
-		if p.storage().Requests(generateClaim(p, set, template, ordinal)) {
+		if p.storage().Requests(p.generateClaim(set, template, ordinal)) {
 			return true
 		}
 	}
@@ -170,23 +170,23 @@ func (p *planner) updateClaims(set *appsv1.StatefulSet, task *clusterpb.TaskSpec
 		for ordinal := range int(pods) {
 			claim := objects.Get[*corev1.PersistentVolumeClaim](p.objects, names.Claim(template.Name, set.Name, strconv.Itoa(ordinal)))
 			if claim == nil {
-				claim = generateClaim(p, set, template, ordinal)
-				declareClaim(p, claim, static && p.storage().Requests(claim), path, r)
+				claim = p.generateClaim(set, template, ordinal)
+				p.declareClaim(claim, static && p.storage().Requests(claim), path, r)
 				p.store(claim)
 			}
 			checkClaim(p.storage(), claim, path, r)
 		}
 	}
 	if retention(set).WhenScaled == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
-		before := maxPods(p, set)
+		before := p.maxPods(set)
 		p.discardClaims(set, func(ordinal uint32, _ *corev1.PersistentVolumeClaim) bool {
-			return pods <= ordinal && ordinal < before && !isDeletedOrphan(p, set, ordinal)
+			return pods <= ordinal && ordinal < before && !p.isDeletedOrphan(set, ordinal)
 		})
 	}
 }
 
 // maxPods returns the number of pods that a StatefulSet could have before the write.
-func maxPods(p *planner, set *appsv1.StatefulSet) uint32 {
+func (p *planner) maxPods(set *appsv1.StatefulSet) uint32 {
 	live := p.services[names.Service(set.Namespace, kinds.StatefulSets, set.Name)]
 	if live == nil {
 		return 0
@@ -196,8 +196,8 @@ func maxPods(p *planner, set *appsv1.StatefulSet) uint32 {
 
 // discardOwnClaims deletes the claims of a StatefulSet's pods, and the claims that the StatefulSet created for earlier
 // pods.
-func discardOwnClaims(p *planner, set *appsv1.StatefulSet) {
-	pods := maxPods(p, set)
+func (p *planner) discardOwnClaims(set *appsv1.StatefulSet) {
+	pods := p.maxPods(set)
 	p.discardClaims(set, func(ordinal uint32, claim *corev1.PersistentVolumeClaim) bool {
 		return ordinal < pods || objects.Matches(set.Spec.Selector, claim.Labels)
 	})
@@ -214,7 +214,7 @@ func (p *planner) discardClaims(set *appsv1.StatefulSet, selected func(ordinal u
 		for _, claim := range objects.List[*corev1.PersistentVolumeClaim](p.objects) {
 			suffix, ok := strings.CutPrefix(claim.Name, names.Claim(template.Name, set.Name, ""))
 			if n, err := strconv.ParseUint(suffix, 10, 32); ok && err == nil && suffix == strconv.FormatUint(n, 10) && selected(uint32(n), claim) {
-				discardClaim(p, claim)
+				p.discardClaim(claim)
 			}
 		}
 	}
@@ -222,7 +222,7 @@ func (p *planner) discardClaims(set *appsv1.StatefulSet, selected func(ordinal u
 
 // discardClaim deletes a StatefulSet's claim. If another workload refers to it, the claim only becomes Terminating, and
 // the API server deletes it once no pod uses it.
-func discardClaim(p *planner, claim *corev1.PersistentVolumeClaim) {
+func (p *planner) discardClaim(claim *corev1.PersistentVolumeClaim) {
 	if !slices.ContainsFunc(p.objects.All(), func(obj kinds.Object) bool {
 		w, ok := asWorkload(obj)
 		return ok && podspec.Uses(&w.Template.Spec, p.objects, kinds.PersistentVolumeClaims, claim.Name)

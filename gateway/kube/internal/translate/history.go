@@ -27,13 +27,13 @@ func longHistories(s State) (writes []Write) {
 		if slices.ContainsFunc(s.Services(obj.GetNamespace()), func(svc *clusterpb.Service) bool {
 			return svc.GetSpec().GetName() == w.service() && svc.GetUpdate().GetState() == clusterpb.UpdateStatus_STATE_COMPLETED
 		}) {
-			writes = append(writes, Write{Object: obj, apply: trimHistory})
+			writes = append(writes, Write{Object: obj, apply: (*planner).trimHistory})
 		}
 	}
 	return writes
 }
 
-func trimHistory(p *planner, owner kinds.Object) {
+func (p *planner) trimHistory(owner kinds.Object) {
 	discardOldest(p, owned[*appsv1.ReplicaSet](p.objects, owner), 1+historyLimit(owner))
 	discardOldest(p, owned[*appsv1.ControllerRevision](p.objects, owner), 1+historyLimit(owner))
 }

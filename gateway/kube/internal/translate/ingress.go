@@ -9,7 +9,7 @@ import (
 )
 
 // assignController records the controller of an Ingress. It returns other objects unchanged.
-func assignController(p *planner, obj kinds.Object) kinds.Object {
+func (p *planner) assignController(obj kinds.Object) kinds.Object {
 	ingress, ok := obj.(*networkingv1.Ingress)
 	if !ok {
 		return obj

@@ -39,7 +39,7 @@ func (p *planner) adopt(old, next kinds.Object) {
 }
 
 // isDeletedOrphan reports whether a StatefulSet is adopting pods, and the pod with that ordinal is no longer among them.
-func isDeletedOrphan(p *planner, set *appsv1.StatefulSet, ordinal uint32) bool {
+func (p *planner) isDeletedOrphan(set *appsv1.StatefulSet, ordinal uint32) bool {
 	w, _ := asWorkload(set)
 	isPod := func(t *clusterpb.Task) bool { return t.GetSlot() == ordinal+1 && lifecycle.Wanted(t) }
 	return p.services[w.service()].GetSpec().GetOrphaned() && !slices.ContainsFunc(p.tasks(w.service()), isPod)

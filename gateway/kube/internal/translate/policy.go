@@ -17,7 +17,7 @@ const maxOpenWorkloads = 10
 
 // explainOpenPods adds to the errors of a rejected NetworkPolicy which pods it would have protected. A client creates
 // the other objects of its manifest anyway. stored contains the objects from before the write.
-func explainOpenPods(p *planner, policy *networkingv1.NetworkPolicy, stored *objects.Set) {
+func (p *planner) explainOpenPods(policy *networkingv1.NetworkPolicy, stored *objects.Set) {
 	if !slices.Contains(policy.Spec.PolicyTypes, networkingv1.PolicyTypeIngress) {
 		return
 	}

@@ -32,7 +32,7 @@ func placeholders(claims []*corev1.PersistentVolumeClaim) (writes []Write) {
 	for _, claim := range claims {
 		writes = append(writes, Write{Object: claim, apply: func(p *planner, _ kinds.Object) {
 			pending := claim.DeepCopy()
-			declarePlaceholder(p, pending)
+			p.declarePlaceholder(pending)
 			p.store(pending)
 		}})
 	}

@@ -24,7 +24,7 @@ func reclaimPolicy(inv *binding.Inventory, claim *corev1.PersistentVolumeClaim) 
 }
 
 // recordReclaimPolicy copies a claim's policy to the claim and its volume.
-func recordReclaimPolicy(p *planner, claim *corev1.PersistentVolumeClaim, v *clusterpb.VolumeSpec) {
+func (p *planner) recordReclaimPolicy(claim *corev1.PersistentVolumeClaim, v *clusterpb.VolumeSpec) {
 	switch policy := reclaimPolicy(p.storage(), claim); policy {
 	case "":
 	case kubename.Retain, string(corev1.PersistentVolumeReclaimDelete):

@@ -139,7 +139,7 @@ func (p *planner) reviseController(w workload) {
 
 // declareRevision names the revision that a workload's service runs, if its kind has revisions. The leader stores the
 // service's images with the revision.
-func declareRevision(p *planner, w workload) {
+func (p *planner) declareRevision(w workload) {
 	var current kinds.Object
 	if sets := owned[*appsv1.ReplicaSet](p.objects, w.object); len(sets) > 0 {
 		current = sets[len(sets)-1]
@@ -175,6 +175,6 @@ func (p *planner) discardGenerated(w workload) {
 		p.discard(revision)
 	}
 	if set, ok := w.object.(*appsv1.StatefulSet); ok && !kinds.IsOrphaned(set) && retention(set).WhenDeleted == appsv1.DeletePersistentVolumeClaimRetentionPolicyType {
-		discardOwnClaims(p, set)
+		p.discardOwnClaims(set)
 	}
 }

@@ -69,7 +69,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 			spec.SetReplicas(s, spec.Replicas(live.GetSpec()))
 		}
 	}
-	keepOneWriter(p, s, w.object, r)
+	p.keepOneWriter(s, w.object, r)
 	if !w.Template.Spec.HostNetwork { // network policies do not apply to such pods in Kubernetes either
 		s.Isolated, s.AllowFrom = network.Policy(p.objects, w.Labels, s.GetTask().GetNamedPorts())
 	}
@@ -87,7 +87,7 @@ func (p *planner) declareService(w workload, written bool, r *verdict.Report) {
 		p.request.Paused = append(p.request.Paused, s.GetName())
 	}
 	p.declareFiles(w, pod)
-	declareRevision(p, w)
+	p.declareRevision(w)
 }
 
 func validate(s *clusterpb.DeclaredService) error {

@@ -123,7 +123,7 @@ func Plan(s State, w Write) (Result, field.ErrorList) {
 	}
 	if len(p.report.Errors) > 0 {
 		if policy, ok := w.Object.(*networkingv1.NetworkPolicy); ok && !w.Delete {
-			explainOpenPods(p, policy, Objects(s, namespace))
+			p.explainOpenPods(policy, Objects(s, namespace))
 		}
 		return Result{}, p.report.Errors
 	}
@@ -159,7 +159,7 @@ type planner struct {
 }
 
 func (p *planner) put(obj kinds.Object) kinds.Object {
-	obj = assignController(p, withoutPendingRoutes(obj))
+	obj = p.assignController(withoutPendingRoutes(obj))
 	old := p.objects.Stored(obj)
 	if !network.IsExternal(obj) {
 		verdict.Check(obj, &p.report)
@@ -177,7 +177,7 @@ func (p *planner) put(obj kinds.Object) kinds.Object {
 		obj = p.reviseDeployment(d)
 	}
 	if claim, ok := obj.(*corev1.PersistentVolumeClaim); ok {
-		obj = putClaim(p, claim)
+		obj = p.putClaim(claim)
 	}
 	routing := p.routingBefore(obj)
 	p.store(obj)
@@ -210,7 +210,7 @@ func (p *planner) checkObject(obj, old kinds.Object) {
 	case *corev1.PersistentVolume:
 		was, _ := old.(*corev1.PersistentVolume)
 		checkVolume(obj, &p.report)
-		checkClaimsOf(p, obj, was)
+		p.checkClaimsOf(obj, was)
 	case *storagev1.StorageClass:
 		checkClass(obj, &p.report)
 	case *corev1.Service:

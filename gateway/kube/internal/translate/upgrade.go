@@ -22,7 +22,7 @@ func Outdated(s State) (writes []Write) {
 				}
 			}
 			if w, _ := asWorkload(obj); outdated[w.service()] {
-				writes = append(writes, Write{Object: obj, apply: refresh})
+				writes = append(writes, Write{Object: obj, apply: (*planner).refresh})
 			}
 		}
 	}

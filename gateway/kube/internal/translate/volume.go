@@ -44,7 +44,7 @@ func checkVolume(v *corev1.PersistentVolume, r *verdict.Report) {
 }
 
 // checkClaimsOf warns if a write of a PersistentVolume does not have the expected effect on claims. old is nil on creation.
-func checkClaimsOf(p *planner, v, old *corev1.PersistentVolume) {
+func (p *planner) checkClaimsOf(v, old *corev1.PersistentVolume) {
 	inv, r, at := p.storage(), &p.report, field.NewPath("spec")
 	if old != nil {
 		same := slices.Equal(v.Spec.MountOptions, old.Spec.MountOptions) && equality.Semantic.DeepEqual(v.Spec.NodeAffinity, old.Spec.NodeAffinity)

@@ -95,7 +95,7 @@ func (p *planner) resolve(w workload) workload {
 		added[appsv1.StatefulSetPodNameLabel], added[appsv1.PodIndexLabel] = w.Hostname, names.Ordinal
 		for _, claim := range obj.Spec.VolumeClaimTemplates {
 			w.Claims = append(w.Claims, claim.Name)
-			if isStaticTemplate(p, obj, &claim, w.Live) {
+			if p.isStaticTemplate(obj, &claim, w.Live) {
 				w.StaticClaims = append(w.StaticClaims, claim.Name)
 			}
 		}

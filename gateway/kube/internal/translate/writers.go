@@ -21,7 +21,7 @@ import (
 
 // keepOneWriter handles a rollout in which a pod and its replacement would write to the same storage. It changes the
 // order of a Deployment that did not request the overlap, and warns in all other cases.
-func keepOneWriter(p *planner, s *clusterpb.ServiceSpec, owner kinds.Object, r *verdict.Report) {
+func (p *planner) keepOneWriter(s *clusterpb.ServiceSpec, owner kinds.Object, r *verdict.Report) {
 	if !addsWriter(s) {
 		return
 	}
@@ -80,7 +80,7 @@ func unsafeRollouts(s State) (writes []Write) {
 		for _, svc := range surging[d.Namespace] {
 			if svc.GetSpec().GetName() == names.Service(d.Namespace, kinds.Deployments, d.Name) && hasDefaultStrategy(d) &&
 				writesExclusiveClaim(svc.GetSpec(), objects.New(d.Namespace, s.Objects(d.Namespace))) {
-				writes = append(writes, Write{Object: d, apply: refresh})
+				writes = append(writes, Write{Object: d, apply: (*planner).refresh})
 			}
 		}
 	}
@@ -88,7 +88,7 @@ func unsafeRollouts(s State) (writes []Write) {
 }
 
 // refresh repeats the translation of a workload without writing its document.
-func refresh(p *planner, obj kinds.Object) {
+func (p *planner) refresh(obj kinds.Object) {
 	if w, ok := asWorkload(obj); ok && p.services[w.service()] != nil {
 		p.declareService(p.resolve(w), false, &p.report)
 	}

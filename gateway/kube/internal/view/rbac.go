@@ -42,13 +42,13 @@ func (b *batch) updatePolicy(nextFormat uint32) {
 }
 
 // renderBuiltInRoles returns the built-in ClusterRoles that no document replaces.
-func renderBuiltInRoles(s *State) (list []kinds.Object) {
+func (s *State) renderBuiltInRoles() (list []kinds.Object) {
 	for _, d := range kuberbac.BuiltIn() {
 		key := Key{Resource: kinds.ClusterRoles, Name: d.GetName()}
 		if role, err := decode(d); err == nil && s.stored(key) == nil {
 			role.SetUID(derivedUID(key.Resource, key.Name))
 			role.SetCreationTimestamp(metav1.Unix(0, 0))
-			completeRBAC(s, key, role)
+			s.completeRBAC(key, role)
 			list = append(list, role)
 		}
 	}
@@ -56,12 +56,12 @@ func renderBuiltInRoles(s *State) (list []kinds.Object) {
 }
 
 // completeRBAC sets the rules of an aggregating ClusterRole, and marks an inactive binding. It ignores other objects.
-func completeRBAC(s *State, key Key, obj kinds.Object) {
+func (s *State) completeRBAC(key Key, obj kinds.Object) {
 	switch o := obj.(type) {
 	case *rbacv1.RoleBinding:
-		o.Subjects = markInactive(s, key, o.Subjects)
+		o.Subjects = s.markInactive(key, o.Subjects)
 	case *rbacv1.ClusterRoleBinding:
-		o.Subjects = markInactive(s, key, o.Subjects)
+		o.Subjects = s.markInactive(key, o.Subjects)
 	case *rbacv1.ClusterRole:
 		if o.AggregationRule != nil {
 			o.Rules = nil
@@ -73,7 +73,7 @@ func completeRBAC(s *State, key Key, obj kinds.Object) {
 }
 
 // markInactive adds [kuberbac.InactiveGroup] to a binding without an author, once a write can activate the binding.
-func markInactive(s *State, key Key, subjects []rbacv1.Subject) []rbacv1.Subject {
+func (s *State) markInactive(key Key, subjects []rbacv1.Subject) []rbacv1.Subject {
 	marker := rbacv1.Subject{Kind: rbacv1.GroupKind, APIGroup: rbacv1.GroupName, Name: kuberbac.InactiveGroup}
 	author := s.policyDocuments[key.Namespace+"/"+key.Resource+"/"+key.Name].GetAuthor()
 	if author != nil || !feature.KubernetesRBAC.At(s.Format) || len(subjects) == 0 || slices.Contains(subjects, marker) {

@@ -97,7 +97,7 @@ func (s *State) render(u unit) []kinds.Object {
 	case builtinUnit:
 		return s.renderBuiltins()
 	case rolesUnit:
-		return renderBuiltInRoles(s)
+		return s.renderBuiltInRoles()
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (s *State) renderDocument(key Key) []kinds.Object {
 		return nil // see renderEndpoints
 	}
 	list := []kinds.Object{s.Preview(stored, nil)}
-	completeRBAC(s, key, list[0])
+	s.completeRBAC(key, list[0])
 	if owner, ok := ownerOf(key, stored); ok && kinds.IsOrphaned(s.stored(owner)) {
 		list[0].SetOwnerReferences(nil)
 	}
@@ -153,7 +153,7 @@ func (s *State) Preview(obj kinds.Object, balancer *clusterpb.Balancer) kinds.Ob
 	case *corev1.PersistentVolumeClaim:
 		completeClaim(o)
 	case *corev1.PersistentVolume:
-		o.Status = corev1.PersistentVolumeStatus{Phase: volumePhase(s, o)}
+		o.Status = corev1.PersistentVolumeStatus{Phase: s.volumePhase(o)}
 	case *autoscalingv2.HorizontalPodAutoscaler:
 		target := o.Spec.ScaleTargetRef
 		o.Status = autoscalerStatus(o, s.workloads.of(Key{workloadResources[target.Kind], o.Namespace, target.Name}))

@@ -20,7 +20,7 @@ import (
 )
 
 // volumePhase derives the phase of a PersistentVolume from the claim that it refers to.
-func volumePhase(s *State, v *corev1.PersistentVolume) corev1.PersistentVolumePhase {
+func (s *State) volumePhase(v *corev1.PersistentVolume) corev1.PersistentVolumePhase {
 	ref := v.Spec.ClaimRef
 	if ref == nil || ref.UID == "" {
 		return corev1.VolumeAvailable
@@ -59,8 +59,8 @@ func (s *State) User(obj kinds.Object) string {
 			return ""
 		}
 		for _, w := range s.workloads.in(obj.Namespace) {
-			for _, t := range placedPods(w) {
-				if mountsClaim(w, t, obj.Name) {
+			for _, t := range w.placedPods() {
+				if w.mountsClaim(t, obj.Name) {
 					return "pod " + names.Pod(w.key.Resource, w.key.Name, t)
 				}
 			}
@@ -91,7 +91,7 @@ func (s *State) IsUsed(c *corev1.PersistentVolumeClaim) bool {
 func (s *State) NeededClaims() (claims []*corev1.PersistentVolumeClaim) {
 	for _, obj := range s.List(kinds.PersistentVolumeClaims) {
 		c, _ := obj.(*corev1.PersistentVolumeClaim)
-		needs := func(w *workload) bool { return needsClaim(w, c.Name) }
+		needs := func(w *workload) bool { return w.needsClaim(c.Name) }
 		if binding.LateOf(c) != binding.Never && (slices.ContainsFunc(s.workloads.in(c.Namespace), needs) || s.IsUsed(c)) {
 			claims = append(claims, c)
 		}
@@ -101,7 +101,7 @@ func (s *State) NeededClaims() (claims []*corev1.PersistentVolumeClaim) {
 
 // needsClaim reports whether a workload has a pod that mounts a claim. The first pod of a StatefulSet needs the claims of
 // all ordinals, so that later pods and an autoscaler do not wait.
-func needsClaim(w *workload, claim string) bool {
+func (w *workload) needsClaim(claim string) bool {
 	if w.deleted || w.owner == nil {
 		return false
 	}
@@ -112,7 +112,7 @@ func needsClaim(w *workload, claim string) bool {
 	})
 	for p := range w.pods() {
 		isHeld := strings.Contains(p.Task.GetStatus().GetErr(), kubeclaim.WaitReason(claim)) // the pod's template may be gone
-		if isOwn || isHeld || mountsClaim(w, p.Task, claim) {
+		if isOwn || isHeld || w.mountsClaim(p.Task, claim) {
 			return w.service.GetSpec().GetBlocked() == ""
 		}
 	}
@@ -121,7 +121,7 @@ func needsClaim(w *workload, claim string) bool {
 
 // placedPods returns the tasks of the pods that Kubernetes would keep on their nodes. That includes a pod between two
 // of its tasks. The pods of a deleted workload are omitted: they cannot restart, and their volumes outlast them anyway.
-func placedPods(w *workload) (tasks []*clusterpb.Task) {
+func (w *workload) placedPods() (tasks []*clusterpb.Task) {
 	if w.deleted || w.owner == nil {
 		return nil
 	}
@@ -149,7 +149,7 @@ func (s slot) wasPlaced(t *clusterpb.Task) bool {
 	return t.GetNodeId() != "" || kubepod.Continues(t, predecessor)
 }
 
-func mountsClaim(w *workload, t *clusterpb.Task, claim string) bool {
+func (w *workload) mountsClaim(t *clusterpb.Task, claim string) bool {
 	spec := &w.revisionOf(t).template.Spec
 	volumes := spec.Volumes
 	if set, ok := w.owner.(*appsv1.StatefulSet); ok {

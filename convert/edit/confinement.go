@@ -10,7 +10,7 @@ import (
 )
 
 // security defines the flags for a container's privileges on its node.
-func security(e *Edits) {
+func (e *Edits) security() {
 	flags.Repeatable(scalarFlag(e, "cap-add", "", "add a Linux capability, or ALL", flags.Capability, func(s *Spec, v string) {
 		exclude(&container(s).CapDrop, v)
 		include(&container(s).CapAdd, v)
@@ -32,7 +32,7 @@ func security(e *Edits) {
 	listFlag(e, list{"device-cgroup-rule", "", "device cgroup rule" + rule, "add a device cgroup rule" + rule, "remove a device cgroup rule"}, flags.Name,
 		func(s *Spec, v string) { include(&container(s).DeviceRules, v) },
 		func(s *Spec, v string) { exclude(&container(s).DeviceRules, v) })
-	namespaces(e)
+	e.namespaces()
 }
 
 func removeDevice(s *Spec, path string) {
@@ -55,7 +55,7 @@ func setGPUs(s *Spec, want flags.GPURequest) {
 }
 
 // namespaces defines the flags for the namespaces that a task shares with its node.
-func namespaces(e *Edits) {
+func (e *Edits) namespaces() {
 	const private = "private"
 	e.setDefault(scalarFlag(e, "pid", "", "PID namespace to use: private or host", flags.Namespace,
 		func(s *Spec, m clusterpb.NamespaceMode) { task(s).Pid = m }), private)
@@ -70,7 +70,7 @@ func namespaces(e *Edits) {
 }
 
 // kernel defines rarely needed flags: kernel settings and the sharing of contended resources.
-func kernel(e *Edits) {
+func (e *Edits) kernel() {
 	listFlag(e, list{"sysctl", "", "kernel parameter in the container", "add or replace a kernel parameter in the container", "remove a kernel parameter by its key"}, flags.Pair,
 		func(s *Spec, kv [2]string) { put(&task(s).Sysctls, kv) },
 		func(s *Spec, key string) { delete(task(s).Sysctls, key) })
@@ -80,7 +80,7 @@ func kernel(e *Edits) {
 			container(s).Ulimits = append(container(s).Ulimits, u)
 		}, removeUlimit)
 	e.setDefault(scalarFlag(e, "shm-size", "", "size of /dev/shm", flags.Size, func(s *Spec, n int64) { task(s).ShmBytes = n }), "64m")
-	memory(e)
+	e.memory()
 	scalarFlag(e, "cpu-shares", "", "CPU shares (relative weight), from 2 to 262144; 0 means 1024", flags.Count, func(s *Spec, n uint32) { limits(s).CpuShares = n })
 	scalarFlag(e, "cpuset-cpus", "", "CPUs in which to allow execution, such as 0-2,7", flags.Text, func(s *Spec, v string) { limits(s).CpusetCpus = v })
 	scalarFlag(e, "cpuset-mems", "", "memory nodes in which to allow execution, such as 0,1", flags.Text, func(s *Spec, v string) { limits(s).CpusetMems = v })
@@ -95,7 +95,7 @@ func kernel(e *Edits) {
 }
 
 // memory defines the flags for swap and out-of-memory behavior.
-func memory(e *Edits) {
+func (e *Edits) memory() {
 	scalarFlag(e, "memory-swap", "", "swap that a task may use in addition to --limit-memory; -1 is unlimited", flags.Swap, func(s *Spec, n int64) { limits(s).SwapBytes = n })
 	scalarFlag(e, "memory-swappiness", "", "tune a task's memory swappiness, from 0 to 100; -1 uses the node's setting", flags.Int(-1, 100), func(s *Spec, n int64) {
 		limits(s).Swappiness = nil

@@ -9,7 +9,7 @@ import (
 )
 
 // dependencies defines the flags for the services that tasks wait for.
-func dependencies(e *Edits) {
+func (e *Edits) dependencies() {
 	remove := func(s *Spec, d *clusterpb.Dependency) {
 		s.DependsOn = slices.DeleteFunc(s.DependsOn, func(old *clusterpb.Dependency) bool { return strings.EqualFold(old.GetService(), d.GetService()) })
 	}

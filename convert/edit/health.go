@@ -44,7 +44,7 @@ var healthDuration = flags.Kind[*durationpb.Duration]{Name: "duration", Parse: f
 
 // health defines the health check.
 func (e *Edits) health() {
-	probeFlags(e, "health", "healthy", "command line to run in the container as the health check", healthOf)
+	e.probeFlags("health", "healthy", "command line to run in the container as the health check", healthOf)
 	e.toggle("no-healthcheck", "", "disable health checks, including the image's", func(s *Spec, on bool) {
 		if on {
 			container(s).Health = &clusterpb.HealthCheck{Test: []string{"NONE"}}
@@ -64,7 +64,7 @@ func (e *Edits) health() {
 }
 
 // readiness defines the readiness check.
-func readiness(e *Edits) {
+func (e *Edits) readiness() {
 	ownCheck{
 		name: "readiness", passed: "ready", field: func(s *Spec) **clusterpb.HealthCheck { return &container(s).Readiness },
 		cmd:                "command line to run in the container; while it fails, the task gets no new connections but is not replaced",
@@ -77,7 +77,7 @@ func readiness(e *Edits) {
 }
 
 // startup defines the startup check. See spec.Startup for the meaning of its times.
-func startup(e *Edits) {
+func (e *Edits) startup() {
 	ownCheck{
 		name: "startup", passed: "a success", field: func(s *Spec) **clusterpb.HealthCheck { return &container(s).Startup },
 		cmd:           "command line to run in the container; it must succeed once before the health and readiness checks begin",
@@ -99,7 +99,7 @@ type ownCheck struct {
 
 func (c ownCheck) define(e *Edits) {
 	of := func(s *Spec) *clusterpb.HealthCheck { return part(c.field(s)) }
-	probeFlags(e, c.name, c.passed, c.cmd, of)
+	e.probeFlags(c.name, c.passed, c.cmd, of)
 	removalFlag(e, "no-"+c.name+"-check", "remove the "+c.name+" check", c.field)
 	duration := func(suffix, usage string, defaultValue time.Duration, set func(*Spec, *durationpb.Duration)) {
 		e.setDefault(scalarFlag(e, c.name+"-"+suffix, "", usage, healthDuration, set), defaultValue.String())
@@ -114,7 +114,7 @@ func (c ownCheck) define(e *Edits) {
 
 // probeFlags defines the flags that select a check's probe. They keep the check's timing settings. The "passed"
 // parameter is the help's word for a successful result.
-func probeFlags(e *Edits, check, passed, cmdUsage string, of func(*Spec) *clusterpb.HealthCheck) {
+func (e *Edits) probeFlags(check, passed, cmdUsage string, of func(*Spec) *clusterpb.HealthCheck) {
 	reset := func(s *Spec) *clusterpb.HealthCheck {
 		h := of(s)
 		h.Test, h.Http, h.Tcp, h.Grpc = nil, "", 0, ""

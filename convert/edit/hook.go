@@ -6,15 +6,15 @@ import (
 )
 
 // hooks defines the post-start and pre-stop hooks.
-func hooks(e *Edits) {
-	hookFlags(e, "post-start", "command line to run in the container after each start, before the checks; if it fails, the container fails",
+func (e *Edits) hooks() {
+	e.hookFlags("post-start", "command line to run in the container after each start, before the checks; if it fails, the container fails",
 		func(s *Spec) **clusterpb.Hook { return &container(s).PostStart })
-	hookFlags(e, "pre-stop", "command line to run in the container before the stop signal, within the stop grace period",
+	e.hookFlags("pre-stop", "command line to run in the container before the stop signal, within the stop grace period",
 		func(s *Spec) **clusterpb.Hook { return &container(s).PreStop })
 }
 
 // hookFlags defines the flags of one hook. The commands of a command line replace all earlier commands of the hook.
-func hookFlags(e *Edits, name, usage string, field func(*Spec) **clusterpb.Hook) {
+func (e *Edits) hookFlags(name, usage string, field func(*Spec) **clusterpb.Hook) {
 	flags.Repeatable(e.grouped(flags.Var(e.fs, name, "", usage, flags.ShellLine, func(line string) {
 		e.remove = append(e.remove, func(s *Spec) { *field(s) = nil })
 		e.set = append(e.set, func(s *Spec) {

@@ -9,7 +9,7 @@ import (
 )
 
 // imageUpdates defines the flags that follow the tags of a service's images.
-func imageUpdates(e *Edits) {
+func (e *Edits) imageUpdates() {
 	e.setDefault(scalarFlag(e, "image-updates", "", "action when an image's tag moves in its registry: off, notify or apply",
 		flags.OneOf([]string{"off", "notify", "apply"}, imageupdate.Modes()),
 		func(s *Spec, mode clusterpb.ImageUpdatePolicy_Mode) {

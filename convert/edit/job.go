@@ -20,7 +20,7 @@ var (
 )
 
 // jobs defines the flags that control when a job runs, how long a run may take, and how long it is kept.
-func jobs(e *Edits) {
+func (e *Edits) jobs() {
 	// "service create" rejects an empty schedule. Otherwise an unset variable in a script would create a
 	// job that starts immediately.
 	kind, more := flags.Name, "implies --mode replicated-job"

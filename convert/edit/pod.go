@@ -17,20 +17,20 @@ import (
 const auxContainerForm = "name=NAME,image=IMAGE[,args=ARGS][,OPTION=VALUE...]"
 
 // auxContainers defines the init containers and sidecars.
-func auxContainers(e *Edits) {
+func (e *Edits) auxContainers() {
 	const form = ": KEY=VALUE[,...] with the keys name, image, args and any per-container flag, such as env, mount, secret or limit-memory"
-	auxContainerFlags(e, pod.Init, list{
+	e.auxContainerFlags(pod.Init, list{
 		"init-container", "", "container that must complete before the next one starts" + form,
 		"add or replace an init container" + form, "remove an init container by its name",
 	})
-	auxContainerFlags(e, pod.Sidecar, list{
+	e.auxContainerFlags(pod.Sidecar, list{
 		"sidecar", "", "container that starts before the main one and stops after it" + form,
 		"add or replace a sidecar" + form, "remove a sidecar by its name",
 	})
 }
 
 // auxContainerFlags defines the flags for the containers of one role.
-func auxContainerFlags(e *Edits, role clusterpb.ContainerSpec_Role, l list) {
+func (e *Edits) auxContainerFlags(role clusterpb.ContainerSpec_Role, l list) {
 	find := func(s *Spec, name string) int {
 		return slices.IndexFunc(task(s).GetContainers(), func(c *clusterpb.ContainerSpec) bool { return c.GetRole() == role && c.GetName() == name })
 	}

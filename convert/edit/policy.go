@@ -82,11 +82,11 @@ func (e *Edits) placement() {
 		func(s *Spec, v string) { exclude(&placementOf(s).Tolerations, v) })
 	scalarFlag(e, "replicas-max-per-node", "", "maximum number of tasks per node; 0 is unlimited", flags.Count,
 		func(s *Spec, n uint32) { placementOf(s).MaxPerNode = n })
-	priority(e)
+	e.priority()
 }
 
 // priority defines the flags that decide which services get scarce capacity.
-func priority(e *Edits) {
+func (e *Edits) priority() {
 	scalarFlag(e, "priority", "", "scheduling priority, from -1000 to 1000; if no node has capacity, tasks of lower-priority services are preempted", flags.Int(-spec.MaxPriority, spec.MaxPriority),
 		func(s *Spec, n int64) { s.Priority = int32(n) })
 	e.setDefault(scalarFlag(e, "preemption-budget", "", "number of this service's replicas that preemption may leave unavailable; -1 is unlimited", flags.Int(-1, math.MaxUint16),
@@ -115,7 +115,7 @@ func (e *Edits) updates() {
 		failureAction:    "action on update failure: pause, continue or rollback",
 	}, "pause", "continue", "rollback")
 	e.canary()
-	imageUpdates(e)
+	e.imageUpdates()
 	e.toggle("update-port-check", "", "hold an update whose tasks do not listen on the published or routed ports of the old ones; "+
 		"if not set, follows --update-traffic-check",
 		func(s *Spec, on bool) { updateOf(s).CheckPorts = new(on) })

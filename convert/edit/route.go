@@ -12,7 +12,7 @@ import (
 )
 
 // routes defines the flags for HTTP routes.
-func routes(e *Edits) {
+func (e *Edits) routes() {
 	const form = ": host=HOST, and optionally path, port, tls (auto, internal, off or a secret), exact, redirect, sticky, allow, protocol, strip-path, " +
 		"basic-auth, realm, forward-auth, auth-headers, auth-signin, request-header, response-header, hsts, cors, redirect-to, redirect-status, " +
 		"rewrite-to, max-body, rate-limit, rate-burst and timeout"
@@ -22,7 +22,7 @@ func routes(e *Edits) {
 	}, rejectDuplicates(flags.Route, "route", spec.RouteName),
 		func(s *Spec, r *clusterpb.Route) {
 			if i := slices.IndexFunc(s.GetRoutes(), func(old *clusterpb.Route) bool { return spec.RouteName(old) == spec.RouteName(r) }); i >= 0 {
-				checkReplacement(e, s.GetRoutes()[i], r)
+				e.checkReplacement(s.GetRoutes()[i], r)
 				s.Routes[i] = r
 				return
 			}
@@ -42,7 +42,7 @@ func routes(e *Edits) {
 
 // checkReplacement reports the settings that a route loses because --route-add does not repeat them. Losing
 // authentication is an error. Losing an allow list is only a warning, because released versions accept that.
-func checkReplacement(e *Edits, old, next *clusterpb.Route) {
+func (e *Edits) checkReplacement(old, next *clusterpb.Route) {
 	if routeopt.Authenticates(old) && !routeopt.Authenticates(next) {
 		key := old.GetHost() + spec.RoutePath(old)
 		if old.GetExact() {

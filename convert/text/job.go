@@ -11,7 +11,7 @@ import (
 )
 
 // writeJob writes a job's schedule and the status of its runs.
-func writeJob(p layout, policy *docker.JobPolicy, status *clusterpb.JobStatus, now time.Time) {
+func (p layout) writeJob(policy *docker.JobPolicy, status *clusterpb.JobStatus, now time.Time) {
 	p.section("Runs")
 	p.line(1, "Schedule", policy.Schedule)
 	p.line(1, "Time zone", policy.TimeZone)

@@ -26,7 +26,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	p.line(0, "ID", v.ID)
 	p.line(0, "Name", v.Spec.Name)
 	p.pairs(0, "Labels", v.Spec.Labels)
-	writeMode(p, v.Spec.Mode)
+	p.writeMode(v.Spec.Mode)
 	if policy := autoscale.Policy(s); policy != nil {
 		p.line(1, "Autoscaled", autoscale.Summary(policy))
 	}
@@ -34,13 +34,13 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 		p.line(0, "Paused", "to zero tasks")
 	}
 	if v.JobStatus != nil {
-		writeJob(p, v.Spec.JobPolicy, s.GetJob(), now)
+		p.writeJob(v.Spec.JobPolicy, s.GetJob(), now)
 	}
 	p.line(0, "Depends On", strings.Join(v.Spec.DependsOn, " "))
 	p.updateStatus(s.GetUpdate(), now)
-	rebalanceStatus(p, s)
-	priority(p, v.Spec)
-	imageUpdates(p, v.Spec.ImageUpdates)
+	p.rebalanceStatus(s)
+	p.priority(v.Spec)
+	p.imageUpdates(v.Spec.ImageUpdates)
 	p.placement(v.Spec.TaskTemplate.Placement)
 	p.updateConfig("UpdateConfig", v.Spec.UpdateConfig)
 	p.updateConfig("RollbackConfig", v.Spec.RollbackConfig)
@@ -66,7 +66,7 @@ func Pretty(w io.Writer, s *clusterpb.Service, now time.Time) {
 	}
 }
 
-func writeMode(p layout, mode swarm.ServiceMode) {
+func (p layout) writeMode(mode swarm.ServiceMode) {
 	if r := mode.Replicated; r != nil {
 		p.line(0, "Service Mode", "Replicated")
 		p.line(1, "Replicas", *r.Replicas)
@@ -165,7 +165,7 @@ func (p layout) updateStatus(u *clusterpb.UpdateStatus, now time.Time) {
 	}
 }
 
-func rebalanceStatus(p layout, s *clusterpb.Service) {
+func (p layout) rebalanceStatus(s *clusterpb.Service) {
 	r, state := s.GetRebalance(), "completed"
 	switch {
 	case r == nil || r.GetRestart() != "":
@@ -180,7 +180,7 @@ func rebalanceStatus(p layout, s *clusterpb.Service) {
 	p.line(1, "Moved", fmt.Sprintf("%d of %d", r.GetMoved(), r.GetPlanned()))
 }
 
-func imageUpdates(p layout, u *docker.ImageUpdates) {
+func (p layout) imageUpdates(u *docker.ImageUpdates) {
 	if u == nil {
 		return
 	}
@@ -190,7 +190,7 @@ func imageUpdates(p layout, u *docker.ImageUpdates) {
 	p.nonzeroDuration("Minimum age", u.MinAge)
 }
 
-func priority(p layout, s docker.ServiceSpec) {
+func (p layout) priority(s docker.ServiceSpec) {
 	if s.Priority != 0 {
 		p.line(0, "Priority", s.Priority)
 	}

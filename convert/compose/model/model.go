@@ -70,7 +70,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 		return nil, err
 	}
 	m := &Model{options: o, report: report{dir: o.Dir}}
-	if err = cmp.Or(m.read(), rejectManifests(m)); err != nil {
+	if err = cmp.Or(m.read(), m.rejectManifests()); err != nil {
 		return nil, err
 	}
 	m.sources = &sources{details: m.details, isolated: o.Isolated}

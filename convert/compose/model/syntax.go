@@ -22,7 +22,7 @@ func checkSyntax(content []byte) error {
 }
 
 // rejectManifests returns an error if one of the files is a Kubernetes manifest.
-func rejectManifests(m *Model) error {
+func (m *Model) rejectManifests() error {
 	for _, f := range m.details.ConfigFiles {
 		if !bytes.Contains(f.Content, []byte("apiVersion")) { // avoids parsing most files again
 			continue

@@ -21,7 +21,7 @@ func (w *watcher) followImages(ctx context.Context, before *clusterpb.TaskSpec) 
 		case current == delayed:
 			p.due = p.failedPreparations > 0 || c.GetImage() != pod.At(before, i).GetImage()
 		case current != live, c.GetRole() == pod.Init, now.Status.GetPaused():
-		case w.hasOldImage(ctx, i) && w.Controller.isRunning(ctx, i):
+		case w.hasOldImage(ctx, i) && w.isRunning(ctx, i):
 			w.update(func(s *clusterpb.TaskStatus) { statusOf(s, i).StopReason = kubepod.ImageChanged })
 		}
 	}

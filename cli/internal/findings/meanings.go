@@ -77,7 +77,7 @@ var topics = []struct {
 		"volume-lease-expired":       "A volume's writers are [fenced](../concepts/guarantees.md#the-fence).",
 		"volume-protection-unusable": "A volume's [backup or standby setting](volumes.md#backup-and-standby-settings) has no effect, its standby could not take over, or its copies [may be torn](volumes.md#hooks).",
 	}},
-	{"Cluster", map[string]string{
+	{"Cluster", map[string]string{ //nolint:gosec // the code credential-expiring is not a credential
 		"certificate-expiring":   "The root expires within 30 days (a warning from 180), or a manager's certificate within 7 days or a tenth of its lifetime, whichever is shorter.",
 		"credential-expiring":    "A user's token or certificate expires within 7 days, or has just expired.",
 		"manager-disk":           "A raft log is unwritable. It is a warning above 512 MiB, or a median of 100 ms over 15 writes.",

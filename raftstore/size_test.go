@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/muster/muster/integration/needs"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
@@ -25,6 +26,7 @@ func largeChange(i int) *raftpb.Change {
 // TestBulkLogIsBoundedInBytes checks that a few large entries do not fill any member's disk, and that
 // compaction loses nothing.
 func TestBulkLogIsBoundedInBytes(t *testing.T) {
+	needs.Bulk(t)
 	run(t, 2, func(b *bubble) {
 		t, ms := b.T, b.members
 		for _, m := range ms {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/compose/keys"
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/internal/goldentest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -80,6 +81,7 @@ var unalterableKeys = []string{
 // TestBulkKeysHaveTheirEffect removes or alters each key in the examples. The objects must change if the table lists
 // the key as working, and must not change if the table lists the key as accepted.
 func TestBulkKeysHaveTheirEffect(t *testing.T) {
+	needs.Bulk(t)
 	all := examples()
 	names, loaded := slices.Sorted(maps.Keys(all)), make(map[string]*compose.Stack)
 	for name, doc := range all {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/testing/protocmp"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/internal/route/locality"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -143,6 +144,7 @@ func TestTaskChangeRebuildsNoEntry(t *testing.T) {
 
 // TestSeededSpliceEqualsRebuild compares the mesh that follows random changes with the mesh of a new leader.
 func TestSeededSpliceEqualsRebuild(t *testing.T) {
+	needs.Bulk(t)
 	seed, err := strconv.ParseUint(os.Getenv("MUSTER_TEST_SEED"), 10, 64)
 	if err != nil {
 		seed = rand.Uint64N(1e9)

@@ -24,6 +24,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/internal/sharded"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -68,6 +69,7 @@ func loopback() string {
 
 func newNode(t *testing.T) *node {
 	t.Helper()
+	needs.NativeCPU(t, "SO_ATTACH_REUSEPORT_CBPF")
 	dir, err := os.MkdirTemp("", "proxy") //nolint:usetesting // t.TempDir is too long for a socket
 	if err != nil {
 		t.Fatal(err)

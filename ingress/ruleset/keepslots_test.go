@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+
+	"github.com/muster/muster/integration/needs"
 )
 
 // balancing returns a table in which every kind of balancer has the endpoints 10.0.x.y, given as numbers.
@@ -53,6 +55,7 @@ func shares(s *Set) map[member]int {
 // TestSeededSlotChanges adds and removes endpoints at random. The patched table must have the slots and the endpoints of
 // a new table, and each changed endpoint may write only one slot of each port or VIP.
 func TestSeededSlotChanges(t *testing.T) {
+	needs.Bulk(t)
 	seed, err := strconv.ParseUint(os.Getenv("MUSTER_TEST_SEED"), 10, 64)
 	if err != nil {
 		seed = rand.Uint64N(1e9)

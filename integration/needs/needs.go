@@ -13,7 +13,7 @@ import (
 
 // Missing stops a test that lacks a prerequisite which the setup targets or the CI job provide. It fails the test if
 // the environment variable CI is true, and skips it otherwise. It always skips under -short, because "make unit" runs
-// without any setup, and "make host-packages" runs such tests again.
+// without any setup, and "make check" runs such tests again.
 //
 // For a kernel feature, which no setup can provide, call t.Skip instead.
 func Missing(t testing.TB, format string, args ...any) {
@@ -65,7 +65,16 @@ func Cached(t testing.TB, name string) string {
 	t.Helper()
 	path := filepath.Join(checkout.Dir(), ".cache", name)
 	if _, err := os.Stat(path); err != nil {
-		Missing(t, "needs .cache/%s: run make setup-tests, setup-bench or setup-vm", name)
+		Missing(t, "needs .cache/%s: run the test through make, which installs it", name)
 	}
 	return path
+}
+
+// NativeCPU skips a test that cannot pass under qemu-user, which "make nightly" uses for arm64. purpose names what the
+// emulator lacks, such as a socket option.
+func NativeCPU(t testing.TB, purpose string) {
+	t.Helper()
+	if os.Getenv("MUSTER_EMULATED") == "1" {
+		t.Skipf("skipped under qemu-user: needs %s", purpose)
+	}
 }

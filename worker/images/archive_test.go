@@ -92,6 +92,7 @@ func packedIndex(t *testing.T, index v1.ImageIndex, left ...v1.Image) []byte {
 
 // TestBulkLoadWhatToolsWrite loads archives and layouts in the forms that tools produce.
 func TestBulkLoadWhatToolsWrite(t *testing.T) {
+	needs.Bulk(t)
 	s := store(t, nil)
 	amd, other, arm := sample(t), imageForArch(t, "386"), imageForArch(t, "arm64")
 	zeros := "web@sha256:" + strings.Repeat("0", 64)

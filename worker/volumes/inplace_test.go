@@ -309,6 +309,7 @@ func TestReflinksNeedNoWarning(t *testing.T) {
 
 // TestBulkCaptureMemoryIsConstant compares all allocations of a backup's capture and a round, which bound their peak.
 func TestBulkCaptureMemoryIsConstant(t *testing.T) {
+	needs.Bulk(t)
 	allocated := func(mebibytes int) uint64 {
 		d := newSmallDisk(t, "ext4", "512M")
 		must(t, os.WriteFile(filepath.Join(d.named("data").data(), "f"), bytes.Repeat([]byte("12345678"), mebibytes<<17), 0o600))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/tunnel"
+	"github.com/muster/muster/integration/needs"
 )
 
 func somePaths(n int) (paths []tunnel.Path) {
@@ -70,6 +71,7 @@ func TestSearch(t *testing.T) {
 }
 
 func TestRouteToAddressBehindNATIsIgnored(t *testing.T) {
+	needs.NativeCPU(t, "IP_MTU")
 	const full = 1 << 17 // more than loopback carries
 	for _, noInbound := range []bool{false, true} {
 		p := tunnel.Path{Key: tunnel.Key{Underlay: netip.MustParseAddr("127.0.0.1")}, Node: &desired.Node{NoInbound: noInbound}, Port: 9}

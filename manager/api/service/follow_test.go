@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/integration/needs"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -144,6 +145,7 @@ func TestFollowServiceReportsRouted(t *testing.T) {
 // TestBulkFollowManyTasks checks that all tasks are first sent in messages of limited size, and that
 // later messages contain only the changes.
 func TestBulkFollowManyTasks(t *testing.T) {
+	needs.Bulk(t)
 	const most = 65_533
 	store := storetest.New(t)
 	commit := func(changes ...*raftpb.Change) {

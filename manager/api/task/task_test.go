@@ -9,6 +9,7 @@ import (
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/manager/api/apitest"
 	"github.com/muster/muster/manager/api/task"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -93,6 +94,7 @@ func TestListTasksFilterLimit(t *testing.T) {
 // TestBulkListManyTasks pages through as many tasks as a service may have slots, plus some others. Each
 // task must appear once and in order, and no page may exceed the message size limit.
 func TestBulkListManyTasks(t *testing.T) {
+	needs.Bulk(t)
 	const most = 65_533
 	store, server := serve(t)
 	var changes []*raftpb.Change

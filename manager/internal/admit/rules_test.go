@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/manager/internal/admit"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/executor/executortest"
@@ -309,6 +310,7 @@ func TestEachRuleHasARow(t *testing.T) {
 
 // TestBulkEachRuleThroughEachWriter starts a cluster for each writer of each row.
 func TestBulkEachRuleThroughEachWriter(t *testing.T) {
+	needs.Bulk(t)
 	for _, row := range rows {
 		for name := range strings.FieldsSeq(row.writers) {
 			name, silent := strings.CutPrefix(name, "!")

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/muster/muster/integration/needs"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -82,6 +83,7 @@ func rates(clients uint32, previous, next float64) func(*rand.Rand, bool, time.D
 
 // TestBulkVerdicts simulates 200 updates for each case.
 func TestBulkVerdicts(t *testing.T) {
+	needs.Bulk(t)
 	const runs = 200
 	outageAt := func(start time.Duration) func(*rand.Rand, bool, time.Duration) response {
 		return func(random *rand.Rand, _ bool, at time.Duration) response {
@@ -164,6 +166,7 @@ func TestLittleTrafficIsNotJudged(t *testing.T) {
 }
 
 func TestBulkGoodCanarySurvivesHours(t *testing.T) {
+	needs.Bulk(t)
 	for seed := range uint64(4) {
 		if v, _ := (update{50, 3 * time.Hour, rates(20, 0.03, 0.03)}).run(seed); v.GetResult() != passed {
 			t.Errorf("seed %d: got %v", seed, v)

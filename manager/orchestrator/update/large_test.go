@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -24,6 +25,7 @@ import (
 // TestBulkRolloutOfTheMostSlots updates the maximum number of slots concurrently and fails them all.
 // Each step must fit in a log entry, and the service must fit in a snapshot.
 func TestBulkRolloutOfTheMostSlots(t *testing.T) {
+	needs.Bulk(t)
 	const most = 65_533
 	w := controltest.New(t)
 	w.AddNode("a")

@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/control/controltest"
 	"github.com/muster/muster/manager/orchestrator/fill"
@@ -66,6 +67,7 @@ func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 // TestSeededMarksChangeNoPlan runs rollouts with random settings and faults. After each step, a controller that has
 // marked slots must plan the same changes and the same delay as a new controller.
 func TestSeededMarksChangeNoPlan(t *testing.T) {
+	needs.Bulk(t)
 	for seed := range uint64(60) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/worker/executor"
 )
 
@@ -24,6 +25,7 @@ func declares(paths ...string) func(*v1.Config) {
 // TestBulkOddImages checks that an image with arbitrary metadata either runs or is rejected with a
 // clear error before anything starts.
 func TestBulkOddImages(t *testing.T) {
+	needs.Bulk(t)
 	n := startNode(t)
 	long, entries := strings.Repeat("x", 200<<10), make([]string, 0, 70_000)
 	labels := map[string]string{"": "x", "a\x00": "\x00", "io.muster.task": "mine", "containerd.io/gc.root": "x", "long": long}

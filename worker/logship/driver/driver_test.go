@@ -22,6 +22,7 @@ import (
 	collector "go.opentelemetry.io/proto/slim/otlp/collector/logs/v1"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/integration/needs"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
 )
@@ -89,6 +90,7 @@ func gunzip(t *testing.T, packed []byte) []byte {
 
 // The write itself succeeds, because the sender's kernel buffers the data even though the receiver does not read it.
 func TestUnacknowledgedWriteIsNotDelivered(t *testing.T) {
+	needs.NativeCPU(t, "TCP_INFO")
 	t.Parallel()
 	addr := serve(t, func(conn net.Conn) {
 		_ = conn.(*net.TCPConn).SetReadBuffer(4096)

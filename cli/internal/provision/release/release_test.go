@@ -71,6 +71,7 @@ func TestIncompleteDirectory(t *testing.T) {
 
 // TestPackedInstallationInstalls also checks that packing is repeatable, which a resumed upload needs.
 func TestPackedInstallationInstalls(t *testing.T) {
+	needs.NativeCPU(t, "the architecture that install.sh detects")
 	prefix, root := t.TempDir(), t.TempDir()
 	in := Installation{Program: prefix + "/bin/muster", Version: "1.2.0", Arch: runtime.GOARCH}
 	write(t, in.Program, "client")
@@ -110,6 +111,7 @@ func TestPackedInstallationInstalls(t *testing.T) {
 }
 
 func TestFailedInstallationKeepsTheInstalledPrograms(t *testing.T) {
+	needs.NativeCPU(t, "the architecture that install.sh detects")
 	prefix, root, tools := t.TempDir(), t.TempDir(), t.TempDir()
 	write(t, prefix+"/bin/muster", "new")
 	for name := range strings.FieldsSeq(libPrograms) {
@@ -162,6 +164,7 @@ func packZstd(t *testing.T) (tarball, script File, err error) {
 }
 
 func TestZstdTarballInstalls(t *testing.T) {
+	needs.NativeCPU(t, "the architecture that install.sh detects")
 	needs.Programs(t, "zstd", "busybox")
 	const installed, rejected = "status 0\nrunc", "nothing was installed\nstatus 1\nold"
 	sums := map[string]bool{}

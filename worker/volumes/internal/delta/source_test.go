@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/integration/needs"
 )
 
 const page = 8 << 10
@@ -225,6 +227,7 @@ func TestSeededTrees(t *testing.T) {
 }
 
 func TestBulkMemoryIsIndependentOfData(t *testing.T) {
+	needs.Bulk(t)
 	peak := func(scale int64) (most uint64) {
 		p := newPair(t)
 		for i := range 1000 * scale {

@@ -1,6 +1,4 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"os"
@@ -16,7 +14,7 @@ var clientPlatforms = map[string]string{"darwin": "arm64", "windows": "amd64"}
 // TestClientContainsNoDaemon checks the imports of the client for macOS and Windows.
 func TestClientContainsNoDaemon(t *testing.T) {
 	for goos := range clientPlatforms {
-		for pkg := range packages.Postorder(loadFor(t, goos, 0, "..", "./cmd/muster", "./client/...")) {
+		for pkg := range packages.Postorder(loadFor(t, goos, 0, root, "./cmd/muster", "./client/...")) {
 			if dir, ours := strings.CutPrefix(pkg.PkgPath, "github.com/muster/muster/"); ours && within(dir, "daemon manager worker ingress raftstore") {
 				t.Errorf("the client for %s imports %s", goos, dir)
 			}
@@ -28,9 +26,9 @@ func TestClientContainsNoDaemon(t *testing.T) {
 func TestBulkClientIsPortable(t *testing.T) {
 	for goos := range clientPlatforms {
 		t.Run(goos, func(t *testing.T) {
-			loadFor(t, goos, packages.NeedTypes, "../gateway/kube", "./muster-kube")
-			loadFor(t, goos, packages.NeedTypes, "../cmd/helpers", "./muster-container", "./muster-compose")
-			loadFor(t, goos, packages.NeedTypes, "..", "./cmd/muster", "./client/...")
+			loadFor(t, goos, packages.NeedTypes, root+"/gateway/kube", "./muster-kube")
+			loadFor(t, goos, packages.NeedTypes, root+"/cmd/helpers", "./muster-container", "./muster-compose")
+			loadFor(t, goos, packages.NeedTypes, root, "./cmd/muster", "./client/...")
 		})
 	}
 }

@@ -1,24 +1,18 @@
-package checkout
+package rules
 
 import (
 	"io/fs"
 	"os"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 )
 
-// TestMakefileListsEveryModule keeps a new module from escaping the tests and the linters.
+// TestMakefileListsEveryModule keeps a new module from escaping the linters.
 func TestMakefileListsEveryModule(t *testing.T) {
-	root := os.DirFS(Dir())
-	makefile, err := fs.ReadFile(root, "Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listed := strings.Fields(regexp.MustCompile(`(?m)^MODULES := .*`).FindString(string(makefile)))
-	err = fs.WalkDir(root, ".", func(name string, entry fs.DirEntry, err error) error {
+	listed := strings.Fields(runMake(t, "--eval=modules: ; @echo $(MODULES)", "modules"))
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err

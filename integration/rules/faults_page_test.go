@@ -1,6 +1,4 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"os"
@@ -16,7 +14,7 @@ var testName = regexp.MustCompile("`(Test\\w+)`")
 
 // TestFaultGuaranteesNameExistingTests checks that every guarantee in FAULTS.md names an existing test.
 func TestFaultGuaranteesNameExistingTests(t *testing.T) {
-	page, err := os.ReadFile("FAULTS.md")
+	page, err := os.ReadFile("../FAULTS.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,15 +1,17 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync"
 	"testing"
 
 	"github.com/muster/muster/tools/source"
 )
+
+// root is the root of the repository.
+const root = "../.."
 
 const maxFileLines = 500
 
@@ -33,10 +35,20 @@ func load(t *testing.T) []source.Package {
 }
 
 var loadOnce = sync.OnceValues(func() ([]source.Package, error) {
-	pkgs, err := source.Load("..")
+	pkgs, err := source.Load(root)
 	if err == nil && len(pkgs) == 0 {
-		root, _ := filepath.Abs("..")
-		err = fmt.Errorf("no package in %s", root)
+		dir, _ := filepath.Abs(root)
+		err = fmt.Errorf("no package in %s", dir)
 	}
 	return pkgs, err
 })
+
+// readFile returns the text of a file, whose name starts at the root of the repository.
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}

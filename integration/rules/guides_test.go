@@ -1,17 +1,14 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/muster/muster/integration/internal/manual"
+	"github.com/muster/muster/tools/source"
 )
 
 // TestGuidesStartWithATestedExample checks that each guide has commands before its second section, and that a test runs
@@ -40,14 +37,16 @@ func TestGuidesStartWithATestedExample(t *testing.T) {
 // readsPage reports whether a test on real nodes exists, and its file has the page's path below docs/ as a string.
 func readsPage(t *testing.T, test, page string) bool {
 	t.Helper()
-	files, _ := filepath.Glob("nodes/*/*_test.go")
-	for _, file := range files {
-		code, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(string(code), "\nfunc "+test+"(") {
-			return strings.Contains(string(code), `"`+strings.TrimPrefix(page, "docs/")+`"`)
+	// The body of a test that several directories share is in integration/internal, without the prefix Test.
+	isTest := func(f source.Func) bool { return f.Name == test || "Test"+f.Name == test && f.Receiver == "" }
+	for _, pkg := range load(t) {
+		for _, file := range pkg.Files {
+			if !within(pkg.Dir, "integration") || !slices.ContainsFunc(file.Funcs, isTest) {
+				continue
+			}
+			if strings.Contains(readFile(t, file.Path), `"`+strings.TrimPrefix(page, "docs/")+`"`) {
+				return true
+			}
 		}
 	}
 	return false

@@ -1,6 +1,4 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"fmt"
@@ -41,7 +39,7 @@ func TestMetricsPage(t *testing.T) {
 		slices.Sort(items[section])
 		fmt.Fprintf(&page, "\n## %s metrics\n\n%s", section, strings.Join(items[section], ""))
 	}
-	goldentest.ComparePage(t, "../docs/reference/metrics.md", page.String())
+	goldentest.ComparePage(t, root+"/docs/reference/metrics.md", page.String())
 }
 
 func metricSection(dir, name string) string {
@@ -60,7 +58,7 @@ func metricSection(dir, name string) string {
 // A name in any other place fails the test, because the page would omit it.
 func metricDeclarations(t *testing.T, path string) (all [][]string) {
 	t.Helper()
-	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join("..", path), nil, parser.SkipObjectResolution)
+	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(root, path), nil, parser.SkipObjectResolution)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,6 +1,4 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"bytes"
@@ -41,8 +39,12 @@ func TestPackageDocs(t *testing.T) {
 	}
 }
 
+// TestPackageNames checks the names that importers read. A directory with only tests has no importer.
 func TestPackageNames(t *testing.T) {
 	for _, pkg := range load(t) {
+		if pkg.Name == "" {
+			continue
+		}
 		for _, name := range []string{pkg.Name, path.Base(pkg.Dir)} {
 			if slices.Contains(strings.Fields(vagueNames), name) {
 				t.Errorf("%s: the name %q is too vague", pkg.Dir, name)
@@ -72,7 +74,7 @@ func TestMarkdownWrappingAndLinks(t *testing.T) {
 			}
 		}
 		for _, m := range link.FindAllStringSubmatch(text, -1) {
-			target := filepath.Join("..", filepath.Dir(name), m[1])
+			target := filepath.Join(root, filepath.Dir(name), m[1])
 			if _, err := os.Stat(target); err != nil {
 				t.Errorf("%s: broken link to %s", name, m[1])
 			}
@@ -88,7 +90,7 @@ var declarationLink = regexp.MustCompile("\\[`(\\w+)`\\]\\(([^)]+\\.go)\\)")
 func TestLinkedDeclarationsExist(t *testing.T) {
 	for name, text := range pages(t) {
 		for _, m := range declarationLink.FindAllStringSubmatch(text, -1) {
-			code, err := os.ReadFile(filepath.Join("..", filepath.Dir(name), m[2]))
+			code, err := os.ReadFile(filepath.Join(root, filepath.Dir(name), m[2]))
 			if err != nil {
 				continue
 			}
@@ -104,7 +106,7 @@ func TestLinkedDeclarationsExist(t *testing.T) {
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
-	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -113,7 +115,7 @@ func pages(t *testing.T) map[string]string {
 		case path.Ext(name) != ".md":
 			return nil
 		}
-		text, err := os.ReadFile(filepath.Join("..", name))
+		text, err := os.ReadFile(filepath.Join(root, name))
 		all[name] = string(bytes.TrimSpace(text))
 		return err
 	})

@@ -1,6 +1,4 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"os"
@@ -67,7 +65,7 @@ func importError(dir, imported string) string {
 	case strings.HasSuffix(imported, "test"):
 		return "it is for tests"
 	case !ok:
-		return top + " has no rule in integration/layers_test.go"
+		return top + " has no rule in integration/rules/layers_test.go"
 	case !within(imported, top+" proto internal "+allowed):
 		return top + " may import only: " + strings.TrimSpace(allowed+" proto internal")
 	}
@@ -140,7 +138,7 @@ func TestArchitecturePage(t *testing.T) {
 			t.Errorf("%s does not link %s", page, top)
 		}
 		design := path.Join(pkg.Dir, "DESIGN.md")
-		if _, err := os.Stat(path.Join("..", design)); err == nil && !strings.Contains(text, "../"+design) {
+		if _, err := os.Stat(path.Join(root, design)); err == nil && !strings.Contains(text, "../"+design) {
 			t.Errorf("%s does not link %s", page, design)
 		}
 	}

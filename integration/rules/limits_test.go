@@ -1,6 +1,4 @@
-//go:build !race
-
-package integration
+package rules
 
 import (
 	"fmt"
@@ -210,7 +208,7 @@ func TestLimitsPage(t *testing.T) {
 			fmt.Fprintf(&page, "- %s: **%s**\n", l.label, limitConstant.ReplaceAllStringFunc(l.value, evaluate))
 		}
 	}
-	goldentest.ComparePage(t, "../docs/reference/limits.md", page.String())
+	goldentest.ComparePage(t, root+"/docs/reference/limits.md", page.String())
 }
 
 // packageScope type-checks the declarations of the package in dir. It loads no dependencies and
@@ -224,7 +222,7 @@ func packageScope(t *testing.T, dir string) *types.Scope {
 			continue
 		}
 		for _, file := range pkg.Written(false) {
-			parsed, err := parser.ParseFile(fset, filepath.Join("..", file.Path), nil, parser.SkipObjectResolution)
+			parsed, err := parser.ParseFile(fset, filepath.Join(root, file.Path), nil, parser.SkipObjectResolution)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,0 +1,57 @@
+package findings
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// The version outlives its rollout, and a slot's second crash comes more than a minute after its first.
+func TestCrashesAfterAnUpdateNameTheRollback(t *testing.T) {
+	const lifetime = 3 * time.Minute
+	for name, tt := range map[string]struct {
+		exit                   executor.Exit
+		inStack                bool
+		service, code, command string
+	}{
+		"service":       {executor.Exit{Code: 1}, false, "app", "exited", "service rollback app"},
+		"stack":         {executor.Exit{Code: 1}, true, "shop_app", "exited", "stack rollback shop"},
+		"out of memory": {executor.Exit{Code: 137, OOMKilled: true}, false, "app", "out-of-memory", "service rollback app"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+				o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
+				c.Script("leaky", executortest.Behaviour{ExitAfter: lifetime, Exit: tt.exit})
+				if tt.inStack {
+					for _, image := range []string{"nginx", "leaky"} {
+						o.RunWithInput("m1", "services: {app: {image: "+image+", deploy: {replicas: 3}}}", "stack deploy -c - shop", 0, "")
+					}
+				} else {
+					scenario.RunOnM1(ctx, c, "service create -q --name app --replicas 3 nginx", "service update -q --image leaky app")
+				}
+				o.KeepFindings(2*time.Minute, "")
+				time.Sleep(lifetime - 2*time.Minute)
+				o.AwaitFindings(tt.code + ":" + tt.service)
+				o.KeepFindings(time.Minute, tt.code+":"+tt.service)
+				o.Run(m1, "findings --format {{.Cause}}", 0, "3 of 3 tasks have crashed since the update")
+				o.Run(m1, "findings --format {{.Remedy}}", 0, "To roll back: muster "+tt.command)
+				o.Run(m1, "service why "+tt.service, 6, "To roll back: muster "+tt.command)
+				o.Run(m1, tt.command, 0, "")
+				o.AwaitFindings("")
+			})
+		})
+	}
+}
+
+func TestOneCrashWithoutANewVersionIsNoFinding(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		c.Script("leaky", executortest.Behaviour{ExitAfter: 3 * time.Minute, Exit: executor.Exit{Code: 1}})
+		scenario.RunOnM1(ctx, c, "service create -q --name app leaky", "service update -q --force app")
+		scenario.Operator{Cluster: c}.KeepFindings(5*time.Minute, "")
+	})
+}

@@ -172,7 +172,9 @@ func readTests(t *testing.T) (all []source) {
 	t.Helper()
 	for _, pattern := range []string{
 		"../docs/*.md", "../docs/*/*.md", "../README.md", "../integration/scripts/*.txtar",
-		"../convert/edit/*_test.go", "*/*_test.go", "*_test.go", "../integration/nodes/stories/*_test.go",
+		"../convert/edit/*_test.go", "*/*_test.go", "*_test.go", "../integration/smoke/*_test.go",
+		"../integration/stories/*/*_test.go", "../integration/nightly/*/*_test.go", "../integration/nightly/*/*/*_test.go",
+		"../integration/internal/*/*.go",
 	} {
 		paths, err := filepath.Glob(pattern)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 	logspb "github.com/muster/muster/proto/logs/v1"
 )
 
-// TestSmokeGoClient in integration/nodes/stories runs these examples in order against a real node.
+// TestSmokeGoClient in integration/smoke runs these examples in order against a real node.
 
 // This example creates a service and waits until its replicas run.
 func Example() {

@@ -131,7 +131,7 @@ func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {
 			tested[r.Pattern] = true
 		}
 	}
-	for _, m := range submatches(t, "../../integration/nodes/stories/*_test.go", `(?m)^\s*// Engine API: ([A-Z]+ /.+)$`) {
+	for _, m := range submatches(t, "../../integration/*/*/*_test.go", `(?m)^\s*// Engine API: ([A-Z]+ /.+)$`) {
 		for pattern := range strings.SplitSeq(m[1], ", ") {
 			tested[pattern] = true
 		}
@@ -141,7 +141,7 @@ func TestEveryServedOperationHasAGoldenExchange(t *testing.T) {
 			continue
 		}
 		if !tested[r.Pattern] {
-			t.Errorf("%s: record a successful call in integration/scripts, or list it in a scenario in integration/nodes/stories", r.Pattern)
+			t.Errorf("%s: record a successful call in integration/scripts, or list it in a test on real nodes", r.Pattern)
 		}
 		delete(tested, r.Pattern)
 	}

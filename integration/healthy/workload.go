@@ -1,6 +1,6 @@
 // Package healthy is a table of workloads that have no fault, for tests that muster neither stops nor reports them. Each
 // workload runs the program healthyserver, which imitates an application's ports, start and responses. The package
-// integration/nodes/twins runs the table on real nodes.
+// integration/internal/twins runs the table on real nodes.
 package healthy
 
 import (

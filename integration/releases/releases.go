@@ -70,6 +70,13 @@ func Newest(t testing.TB) Release {
 	return all[len(all)-1]
 }
 
+// Older returns the [Numbered] releases except the newest.
+func Older(t testing.TB) []Release {
+	t.Helper()
+	numbered := Numbered(t)
+	return numbered[:len(numbered)-1]
+}
+
 // Binary returns the path of the muster binary of the release whose commit id starts with commit. The
 // first call builds it from git history. Without that history the test fails: a skip would hide a
 // broken upgrade.

@@ -25,7 +25,7 @@ import (
 func TestEveryReleaseHasGoldenFiles(t *testing.T) {
 	for _, r := range releases.All(t) {
 		if files, err := os.ReadDir(r.Golden("")); len(files) == 0 {
-			t.Errorf(`release %s has no golden files; run "make golden": %v`, r.Name(), err)
+			t.Errorf(`release %s has no golden files; see "Releases" in CONTRIBUTING.md: %v`, r.Name(), err)
 		}
 	}
 	// Only check that the files exist. TestGolden starts nodes from them.
@@ -66,7 +66,7 @@ func TestGoldenBackups(t *testing.T) {
 		kinds := (&raftpb.SnapshotItem{}).ProtoReflect().Descriptor().Fields()
 		for i := range kinds.Len() {
 			if kind := kinds.Get(i); !found[kind.Name()] && proto.GetExtension(kind.Options(), callpb.E_Since).(uint32) <= r.Format {
-				t.Errorf("the backup of %s has no %s: extend goldenObjects in integration/nodes/stories", r.Name(), kind.Name())
+				t.Errorf("the backup of %s has no %s: extend goldenObjects in integration/internal/golden", r.Name(), kind.Name())
 			}
 		}
 	}

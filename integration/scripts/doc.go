@@ -38,13 +38,13 @@
 //	                    the muster commands and flags and the make targets exist,
 //	                    apart from the flags of the helper programs
 //	```console real test=NAME
-//	                    the same, and the named test in integration/nodes runs the block. For a
+//	                    the same, and the named test on real nodes runs the block. For a
 //	                    new guide, add the page to TestGuides, which interrupts a command
 //	                    whose comment says "until Ctrl-C"
 //
 // The first block of each guide must be one that a test runs.
 //
-// TestProduction in integration/nodes/stories runs every block of the production guide, on a client with empty servers.
+// TestProduction in integration/nightly/install runs every block of the production guide, on a client with empty servers.
 //
 // The line "<!-- new cluster -->" starts another scenario on the same page.
 //

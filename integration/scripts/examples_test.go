@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -104,10 +105,6 @@ func newRoot() *cobra.Command {
 // checkBlock verifies that the block's commands and their flags exist.
 func checkBlock(t *testing.T, b manual.Block) {
 	t.Helper()
-	makefile, err := os.ReadFile("../../Makefile")
-	if err != nil {
-		t.Fatal(err)
-	}
 	for _, e := range b.Commands {
 		plain, _, _ := strings.Cut(e.Command, " | ")
 		words, err := shellwords.Parse(plain)
@@ -121,10 +118,10 @@ func checkBlock(t *testing.T, b manual.Block) {
 				t.Errorf("%s: %v", e.At, err)
 			}
 		case "make":
-			for _, target := range words[1:] {
-				if !strings.Contains(string(makefile), "\n"+target+":") {
-					t.Errorf("%s: the Makefile has no target %q", e.At, target)
-				}
+			dryRun := exec.Command("make", append([]string{"--dry-run"}, words[1:]...)...)
+			dryRun.Dir, dryRun.Env = "../..", []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME")}
+			if out, err := dryRun.CombinedOutput(); err != nil {
+				t.Errorf("%s: %v\n%s", e.At, err, out)
 			}
 		}
 	}

@@ -23,7 +23,7 @@ import (
 )
 
 // fakeCFSSL applies edit to the certificate and signs it with r, as cfssl does. The real cfssl is
-// tested in integration/nodes/stories.
+// tested in integration/nightly/access.
 func fakeCFSSL(t *testing.T, r root, edit func(*x509.Certificate)) *clusterpb.ExternalCA {
 	t.Helper()
 	until := time.Now().AddDate(1, 0, 0)

@@ -32,7 +32,7 @@ func TestConcurrentCallsAreLimitedPerNode(t *testing.T) {
 	})
 }
 
-// The tests with a real plugin are in integration/nodes/stories.
+// The tests with a real plugin are in integration/nightly/access.
 func TestPluginResponses(t *testing.T) {
 	const unusable = "its response is not JSON with a Value of 1 byte to 500 KiB"
 	for _, tt := range []struct {

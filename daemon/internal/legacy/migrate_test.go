@@ -37,7 +37,7 @@ import (
 	"github.com/muster/muster/worker/tasklog"
 )
 
-// goldenDir was written by TestWriteFirstReleaseGolden in integration/nodes/stories.
+// goldenDir was written by TestWriteFirstReleaseGolden in integration/nightly/install/upgrades.
 const goldenDir = "../../../integration/releases/testdata/c45c217a/"
 
 func unpack(t *testing.T, role string) string {

@@ -33,7 +33,7 @@ func Postgres() Engine {
 }
 
 // MariaDB returns MariaDB with InnoDB. Its buffer pool is smaller than the tables, so it writes pages constantly, with
-// direct I/O. Only long tests use it, because the image is large.
+// direct I/O. Only nightly tests use it, because the image is large.
 func MariaDB() Engine {
 	image := pack.MariaDB("mariadb:ledger")
 	image.Config.Cmd = append(image.Config.Cmd, "--innodb-buffer-pool-size=6M", "--innodb-log-file-size=8M", "--innodb-flush-method=O_DIRECT")

@@ -17,7 +17,7 @@ import (
 	"sigs.k8s.io/randfill"
 )
 
-// TestKubeDifferential in integration/nodes/stories compares defaults and error messages with a real kube-apiserver.
+// TestKubeDifferential in integration/nightly/kubernetes compares defaults and error messages with a real kube-apiserver.
 
 // write takes a manifest through the steps of a write.
 func write(t *testing.T, manifest string, old Object) (Object, string) {

@@ -1,0 +1,2 @@
+// Package dockerrack connects Docker's clients to real nodes.
+package dockerrack

@@ -1,0 +1,2 @@
+// Package upgrade upgrades clusters of real nodes while clients send requests.
+package upgrade

@@ -14,7 +14,7 @@ const repository = `
 unset "${!GIT_@}"; export GIT_CONFIG_GLOBAL=/dev/null
 commit() { git add -A; git -c user.name=a -c user.email=a@example.com commit -qm change; }
 release() { echo "$(git rev-parse HEAD) 2" >>RELEASES; commit; }
-check() { tools/compat/check true tools/files; }
+check() { tools/compat/check true tools/files "${1:-all}"; }
 mkdir -p "$1/origin/tools/"{compat,release}
 cp check "$1/origin/tools/compat"; cp ../release/released "$1/origin/tools/release"
 cd "$1/origin"; git init -q
@@ -26,9 +26,12 @@ touch later; commit; release
 func TestCheckScript(t *testing.T) {
 	needs.Programs(t, "git")
 	for script, want := range map[string]string{
-		`check`:                              "",
-		`rm later; check`:                    "cannot access 'later'",
-		`rm feature; commit; release; check`: "cannot access 'feature'",
+		`check`:                                     "",
+		`rm later; check`:                           "cannot access 'later'",
+		`rm feature; commit; release; check`:        "cannot access 'feature'",
+		`rm later; check newest`:                    "cannot access 'later'",
+		`rm feature; commit; release; check newest`: "",
+		`check some`:                                "usage",
 		`rm feature; commit; : >RELEASES; release; check`:                      "a release cannot be withdrawn",
 		`sed -i 's/$/ 1.0.0/' RELEASES; check`:                                 "",
 		`sed -i 's/$/ 1.0.0/' RELEASES; commit; sed -i s/$/1/ RELEASES; check`: "a release cannot be withdrawn",

@@ -1,9 +1,10 @@
-# Settings that only shorten builds and test runs, so that CI finishes within an hour on two cores.
+# Settings that only shorten builds and test runs.
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
 $(BIN)/muster $(RUNTIME) $(BIN)/restic $(TOOLS)/nfpm $(TOOLS)/testcontainers $(TOOLS)/controller helpers clients: export GOGC ?= 400
-proto-check compat lint unit unit-compile unit-packages host-packages race-cluster race-packages race-compile fault-schedules fuzz: export GOGC ?= 400
-bulk-cluster bulk-packages unit-scenarios-% unit-arm64-%: export GOGC ?= 400
+proto-check compat lint unit scenarios scenarios/% nightly/fuzz nightly/race nightly/race-scenarios nightly/arm64 nightly/arm64-scenarios nightly/faults/schedules: export GOGC ?= 400
+# With that setting alone, golangci-lint would use 14 GB.
+lint: export GOMEMLIMIT ?= 10GiB
 
 # A tool takes longer to compile than to run, and compiling without inlining is a quarter faster.
 QUICK_BUILD := -gcflags='github.com/...=-dwarf=false -l' -ldflags '-s -w'

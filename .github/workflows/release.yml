@@ -18,8 +18,19 @@ env:
   GH_REPO: ${{ github.repository }}
 
 jobs:
-  # The packages contain the signed keyring, so it precedes the build.
+  ci:
+    uses: ./.github/workflows/ci.yml
+    permissions:
+      contents: read
+
+  nightly:
+    uses: ./.github/workflows/nightly.yml
+    permissions:
+      contents: read
+
+  # Nothing is signed before all tests have passed. The packages contain the signed keyring, so it precedes the build.
   keyring:
+    needs: [ci, nightly]
     runs-on: ubuntu-24.04
     environment: release
     permissions:

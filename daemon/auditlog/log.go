@@ -1,5 +1,7 @@
 // Package auditlog implements the audit log of one node: it records incoming calls, writes the
 // records to files without blocking callers, and reads them back. See DESIGN.md.
+//
+// Workers also receive calls, so the log is here and not in package manager.
 package auditlog
 
 import (

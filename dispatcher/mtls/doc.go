@@ -5,4 +5,6 @@
 // Swarm. Every connection between nodes uses TLS 1.3, and both ends are verified against the
 // cluster's root. Settings are read for each new connection, so a renewed certificate needs no
 // restart. See DESIGN.md.
+//
+// Workers also receive calls, so authorization is here and not in package manager.
 package mtls

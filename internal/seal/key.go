@@ -3,6 +3,8 @@
 //
 // All data is bound to a place: a string that identifies where it is stored, such as the key of a database record. The
 // data can be opened only with the same place. Every error that reports invalid data is of kind DataLoss.
+//
+// Both raftstore and worker use this package, sealdb and boltfile, and neither may import the other.
 package seal
 
 import (

@@ -2,6 +2,9 @@
 // leader verifies the token and stores a client key as a credential of the token's user. From then on, the credential
 // works like any other credential, and the provider is not queried again. The rules are in proto/oidc.
 // CI jobs log in the same way, by the rules in internal/api/trust. See DESIGN.md.
+//
+// The state machine derives a user's roles from groups, so the log entry that changes the provider's settings also
+// updates the roles.
 package login
 
 import (

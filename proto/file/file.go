@@ -1,5 +1,5 @@
 // Package file defines the shared rules of secrets and configs, and their differences. Both are files that the
-// cluster stores for services.
+// cluster stores for services. They are one object type, so that each layer needs only one package for both.
 package file
 
 import (

@@ -1,5 +1,7 @@
 // Package undo chooses the target of a manual rollback, and describes its effects. Unlike an automatic rollback, which
 // reverts one rollout, a manual rollback returns to the previous version, so it skips restarts.
+//
+// Package proto/rollout cannot recognize a restart: that needs the comparison of proto/spec, which imports it.
 package undo
 
 import (

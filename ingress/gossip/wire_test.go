@@ -26,6 +26,9 @@ type wire struct {
 	cut          bool // guarded by net.mu
 	dials        atomic.Int64
 	noUDP, noTCP atomic.Bool // the node's firewall drops the protocol
+
+	backlog sync.Mutex // orders new connections and Shutdown
+	closed  bool
 }
 
 const wirePort = 7946
@@ -84,9 +87,19 @@ func (w *wire) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
 	if p == nil || p.noTCP.Load() {
 		return nil, errCut
 	}
+	return p.enqueue()
+}
+
+// enqueue adds a connection to the backlog, and returns its other end.
+func (w *wire) enqueue() (net.Conn, error) {
+	w.backlog.Lock()
+	defer w.backlog.Unlock()
+	if w.closed {
+		return nil, errCut
+	}
 	here, remote := net.Pipe()
 	select {
-	case p.streams <- remote:
+	case w.streams <- remote:
 		return here, nil
 	default:
 		return nil, errCut
@@ -96,7 +109,19 @@ func (w *wire) DialTimeout(addr string, _ time.Duration) (net.Conn, error) {
 func (w *wire) PacketCh() <-chan *memberlist.Packet { return w.packets }
 func (w *wire) StreamCh() <-chan net.Conn           { return w.streams }
 
+// Shutdown closes the connections in the backlog, as the kernel does. memberlist writes its label without a deadline, so
+// a dialer would otherwise wait for ever.
 func (w *wire) Shutdown() error {
 	w.set(true)
-	return nil
+	w.backlog.Lock()
+	defer w.backlog.Unlock()
+	w.closed = true
+	for {
+		select {
+		case conn := <-w.streams:
+			_ = conn.Close()
+		default:
+			return nil
+		}
+	}
 }

@@ -31,6 +31,11 @@ AREA :=
 RUN :=
 TEST_FLAGS :=
 TIMEOUT := 90m
+# In the first two tiers, a hung package fails early, with the stacks of its goroutines. "check" runs scenarios and rules
+# at a low priority.
+unit smoke: TIMEOUT := 5m
+check-timed: TIMEOUT := 15m
+scenarios rules: TIMEOUT := 40m
 
 # $(call go_test,FLAGS) starts a test command. The user's flags come last, so that they override the others.
 go_test = $(RUN_TESTS) -vet=off -timeout $(TIMEOUT) $(1) $(if $(value RUN),-run '$(value RUN)') $(TEST_FLAGS)

@@ -335,7 +335,7 @@ func TestAdoption(t *testing.T) {
 		"still running":        {func(*executortest.Fake) {}, "", ""},
 		"exited with status 0": {func(f *executortest.Fake) { f.End("t1", executor.Exit{}) }, "complete", ""},
 		"exited with an error": {func(f *executortest.Fake) { f.End("t1", executor.Exit{Code: 9}) }, "failed", "exit status 9"},
-		"host reboot":          {func(f *executortest.Fake) { f.Reboot() }, "failed", errGone.Error()},
+		"host reboot":          {func(f *executortest.Fake) { f.Reboot() }, "failed", errRebooted.Error()},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

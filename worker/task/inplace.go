@@ -147,7 +147,7 @@ func (w *watcher) recoverFromReboot(ctx context.Context) {
 	edit, ok := planReboot(w.of, status, time.Now())
 	if !ok || !w.restartsHere(ctx, 0) {
 		i := max(0, slices.IndexFunc(status.GetContainers(), hasProcess))
-		w.conclude(i, attributeError(w.of.GetSpec(), i, errGone), exitEdit(i, errRebooted))
+		w.conclude(i, attributeError(w.of.GetSpec(), i, errRebooted), exitEdit(i, errRebooted))
 		return
 	}
 	w.setDetached(true)

@@ -3,7 +3,6 @@ package task
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -93,8 +92,8 @@ func (p *process) join() { p.wg.Wait() }
 // errGone is the cause when a process is gone and left no exit status.
 var errGone = errors.New("the process is gone and left no exit status: its shim was killed, or the host rebooted")
 
-// errRebooted is errGone after a known reboot.
-var errRebooted = fmt.Errorf("%w", errGone)
+// errRebooted replaces errGone after a known reboot.
+var errRebooted = errors.New("the process is gone and left no exit status: the host rebooted")
 
 // waitFor waits up to d for the process to exit. Time for which a snapshot freezes the process does not count.
 func (p *process) waitFor(ctx context.Context, d time.Duration) (ended bool) {

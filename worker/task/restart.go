@@ -121,7 +121,7 @@ func planReboot(t *clusterpb.Task, before *clusterpb.TaskStatus, now time.Time) 
 		if !hasProcess(c) {
 			continue
 		}
-		if restarts[i], ok = planRestart(t, before, i, errGone, now); !ok {
+		if restarts[i], ok = planRestart(t, before, i, errRebooted, now); !ok {
 			return nil, false
 		}
 	}

@@ -24,6 +24,9 @@ func (r *runtime) initStandalone(ctx context.Context) (err error) {
 	if r.executor, err = r.newExecutor(nil, r.logs); err != nil {
 		return err
 	}
+	if r.managed != nil {
+		r.managed.KeepExits(r.executor)
+	}
 	r.freezer = &freeze.Freezer{
 		Runtime: containerd.Freezable(r.executor), Gate: &r.gate, Dir: filepath.Join(r.cfg.RunDir, "freeze"), Log: r.log.With("part", "freezer"),
 	}

@@ -42,6 +42,8 @@ type Managed struct {
 	child *supervise.Child
 	// damage is the result of the last checkDatabases.
 	damage atomic.Pointer[error]
+	// exits records the exit statuses before each start. It may be nil.
+	exits *Executor
 }
 
 // NewManaged writes the configuration of a managed containerd. Nothing runs until Run is called.
@@ -75,10 +77,25 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 	return m, nil
 }
 
+// KeepExits has an executor record the statuses of exited processes before each start of containerd, which would discard
+// them. All executors with the same directories then report those statuses. Call it before Run.
+func (m *Managed) KeepExits(x *Executor) { m.exits = x }
+
 // beforeStart runs before each start of containerd, but not when the daemon takes over a running one.
 func (m *Managed) beforeStart() error {
 	m.removeUnsynced()
-	return m.checkDatabases()
+	if err := m.checkDatabases(); err != nil {
+		return err
+	}
+	if m.exits != nil { // last, so that few exits fall between the records and containerd's start
+		m.exits.recordExits(context.Background(), m.bundles())
+	}
+	return nil
+}
+
+// bundles returns the directory in which containerd has an entry for each container with a shim.
+func (m *Managed) bundles() string {
+	return filepath.Join(m.cfg.RunDir, "state", "io.containerd.runtime.v2.task", Namespace)
 }
 
 // isStarting reports whether containerd does not accept connections yet. SIGTERM would then cancel its calls to the

@@ -103,6 +103,7 @@ func (n *node) startContainerd(t *testing.T) *containerd.Managed {
 	if err != nil {
 		t.Fatal(err)
 	}
+	managed.KeepExits(n.Executor)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	done := make(chan error, 1)

@@ -96,7 +96,10 @@ func (x *Executor) deleteContainer(ctx context.Context, taskID string) error {
 
 // deleteTask kills the process and deletes its shim and cgroups.
 func (x *Executor) deleteTask(ctx context.Context, taskID string) error {
-	return x.cgroupTreeOf(taskID).Remove(ctx, taskID, func() error { return x.deleteProcess(ctx, taskID) })
+	if err := x.cgroupTreeOf(taskID).Remove(ctx, taskID, func() error { return x.deleteProcess(ctx, taskID) }); err != nil {
+		return err
+	}
+	return x.deleteExitRecord(taskID)
 }
 
 func (x *Executor) deleteProcess(ctx context.Context, taskID string) error {

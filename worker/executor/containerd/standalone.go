@@ -8,7 +8,7 @@ import (
 	"maps"
 	"os"
 	"path"
-	"sync"
+	"path/filepath"
 	"time"
 
 	"github.com/containerd/containerd/api/services/tasks/v1"
@@ -69,10 +69,6 @@ type Standalone struct {
 	executor.Freezer
 	x      *Executor
 	images *images.Store
-
-	mu sync.Mutex
-	// missed records the exits that happened while no daemon was running.
-	missed map[string]Exit
 }
 
 // Exit describes how and when the process of a standalone container exited.
@@ -84,7 +80,8 @@ type Exit struct {
 // NewStandalone wraps an executor whose Config.Standalone is set. Call NewStandalone before a managed containerd
 // starts. If a process exited while containerd was down, containerd discards the exit status on startup.
 func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
-	return &Standalone{Freezer: containerAccess{x}, x: x, images: store, missed: x.missedExits(ctx)}
+	x.recordExits(ctx, filepath.Join(x.cfg.StateDir, "tasks"))
+	return &Standalone{Freezer: containerAccess{x}, x: x, images: store}
 }
 
 // Image returns a local image by name, ID or ID prefix; see [images.Resolve].
@@ -173,9 +170,9 @@ func (s *Standalone) Load(ctx context.Context, c Container) (pid uint32, err err
 	x, id := s.x, c.Task.GetId()
 	ctx = x.inNamespace(ctx)
 	s.Adopt(id, c.Runtime)
-	s.mu.Lock()
-	delete(s.missed, id) // the exit of an earlier run
-	s.mu.Unlock()
+	if err := x.deleteExitRecord(id); err != nil {
+		return 0, err
+	}
 	ociSpec, err := s.spec(ctx, c)
 	if err != nil {
 		return 0, err
@@ -236,12 +233,9 @@ func (s *Standalone) Run(ctx context.Context, id string) (pid uint32, err error)
 	return status.GetPid(), err
 }
 
-// Wait is like [Executor.Wait], but also reports an exit that happened while no daemon was running.
+// Wait is like [Executor.Wait], but also reports the time of the exit.
 func (s *Standalone) Wait(ctx context.Context, id string) (Exit, error) {
-	s.mu.Lock()
-	exit, missed := s.missed[id]
-	s.mu.Unlock()
-	if missed {
+	if exit, found := s.x.recordedExit(id); found {
 		return exit, nil
 	}
 	ended, err := s.x.Wait(ctx, id)

@@ -3,25 +3,15 @@ package containerd
 import (
 	"context"
 	"fmt"
-	"net"
-	"os"
-	"path/filepath"
 	"syscall"
-	"time"
 
 	"github.com/containerd/containerd/api/events"
-	shimpb "github.com/containerd/containerd/api/runtime/task/v3"
 	"github.com/containerd/containerd/api/services/tasks/v1"
 	taskpb "github.com/containerd/containerd/api/types/task"
-	"github.com/containerd/ttrpc"
 	"github.com/containerd/typeurl/v2"
 
 	"github.com/muster/muster/internal/host/cgroup"
-	"github.com/muster/muster/worker/executor"
 )
-
-// shimTimeout limits the queries to the shims at startup.
-const shimTimeout = 2 * time.Second
 
 // Process is the state of a standalone container's process.
 type Process int
@@ -69,38 +59,6 @@ func (s *Standalone) Processes(ctx context.Context, ids []string) (map[string]Pr
 // Kill sends a signal to a container's process. A missing process is not an error.
 func (s *Standalone) Kill(ctx context.Context, id string, sig syscall.Signal) error {
 	return s.x.kill(s.x.inNamespace(ctx), id, sig)
-}
-
-// missedExits queries the shims for the processes that have exited.
-func (x *Executor) missedExits(ctx context.Context) map[string]Exit {
-	ctx, cancel := context.WithTimeout(x.inNamespace(ctx), shimTimeout)
-	defer cancel()
-	entries, _ := os.ReadDir(filepath.Join(x.cfg.StateDir, "tasks")) // if this fails, the exit statuses stay unknown
-	var ids []string
-	for _, e := range entries {
-		ids = append(ids, e.Name())
-	}
-	exits := make(map[string]Exit)
-	for _, id := range x.owned(ids) {
-		if state, err := shimState(ctx, x.shimSocket(id), id); err == nil && state.GetStatus() == taskpb.Status_STOPPED {
-			code := state.GetExitStatus()
-			exits[id] = Exit{
-				Exit: executor.Exit{Code: int32(code), OOMKilled: code == killed && x.oomKilled(id)},
-				At:   state.GetExitedAt().AsTime(),
-			}
-		}
-	}
-	return exits
-}
-
-func shimState(ctx context.Context, socket, id string) (*shimpb.StateResponse, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
-	if err != nil {
-		return nil, err
-	}
-	client := ttrpc.NewClient(conn)
-	defer client.Close()
-	return shimpb.NewTTRPCTaskClient(client).State(ctx, &shimpb.StateRequest{ID: id})
 }
 
 // WatchOOM calls each with the ID of every container that runs out of memory, whether or not a process is killed. It

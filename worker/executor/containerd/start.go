@@ -43,6 +43,9 @@ func (x *Executor) Start(ctx context.Context, t *clusterpb.Task) (*clusterpb.Con
 	if err != nil {
 		return nil, err
 	}
+	if exit, found := x.recordedExit(t.GetId()); found {
+		return &clusterpb.ContainerStatus{Id: t.GetId(), ExitCode: exit.Code, NewVolume: volume}, nil
+	}
 	err = withRetry(ctx, func() error { return x.createTask(ctx, t) })
 	if err != nil && !errdefs.IsAlreadyExists(err) {
 		return nil, fmt.Errorf("create process: %w", x.startError(err))

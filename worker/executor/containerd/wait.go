@@ -22,8 +22,8 @@ import (
 // process that containerd lost.
 const waitRetryDelay = 100 * time.Millisecond
 
-// Wait implements executor.Executor. The shim stores the exit status until the task is released. If the process exits
-// while containerd is down, or containerd has lost track of the process, the status comes from the kernel.
+// Wait implements executor.Executor. The shim stores the exit status until the task is released. If containerd has
+// discarded the status or lost track of the process, the status comes from recordExits or from the kernel.
 func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, error) {
 	ctx = x.inNamespace(ctx)
 	process := exitWatcher{fd: -1}
@@ -38,21 +38,16 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			if !x.cfg.Standalone { // the ID of a standalone container may already belong to its next run
 				x.killLeftovers(ctx, taskID)
 			}
-			exit := executor.Exit{
-				Code: int32(resp.GetExitStatus()),
-				// If only a child process was OOM-killed, the task does not count as OOM-killed.
-				OOMKilled: resp.GetExitStatus() == killed && x.oomKilled(taskID),
-			}
-			exit.NodeOOM = exit.OOMKilled && cgroup.KilledByNode(x.host.cgroups, x.currentParent(taskID).Outer(taskID))
-			exit.Reason = x.unexecutable(ctx, taskID, exit.Code)
-			exit.Message = x.terminationMessage(ctx, taskID, exit.Code)
-			return exit, nil
+			return x.explainExit(ctx, taskID, x.classifyExit(taskID, resp.GetExitStatus())), nil
 		}
 		if ctx.Err() != nil {
 			return executor.Exit{}, context.Cause(ctx)
 		}
 		err = toErrdefs(err)
 		if errdefs.IsNotFound(err) {
+			if recorded, found := x.recordedExit(taskID); found {
+				return x.explainExit(ctx, taskID, recorded.Exit), nil
+			}
 			if process.fd < 0 {
 				process = newExitWatcher(x.orphanPid(taskID))
 			}
@@ -71,6 +66,24 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			return executor.Exit{}, context.Cause(ctx)
 		}
 	}
+}
+
+// classifyExit adds the facts that only the container's cgroup has. containerd removes the cgroup with the process.
+func (x *Executor) classifyExit(id string, status uint32) executor.Exit {
+	exit := executor.Exit{
+		Code: int32(status),
+		// If only a child process was OOM-killed, the task does not count as OOM-killed.
+		OOMKilled: status == killed && x.oomKilled(id),
+	}
+	exit.NodeOOM = exit.OOMKilled && cgroup.KilledByNode(x.host.cgroups, x.currentParent(id).Outer(id))
+	return exit
+}
+
+// explainExit adds the facts that the container's files have.
+func (x *Executor) explainExit(ctx context.Context, id string, exit executor.Exit) executor.Exit {
+	exit.Reason = x.unexecutable(ctx, id, exit.Code)
+	exit.Message = x.terminationMessage(ctx, id, exit.Code)
+	return exit
 }
 
 // killLeftovers kills the processes that have outlived a container's main process, as they can in a shared PID

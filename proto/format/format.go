@@ -22,8 +22,10 @@ const (
 	Fifth uint32 = 5
 	// Sixth adds the fields that testdata/6.txt lists.
 	Sixth uint32 = 6
+	// Seventh adds the fields that testdata/7.txt lists.
+	Seventh uint32 = 7
 	// Newest is the newest format that this binary reads. New clusters start with it.
-	Newest = Sixth
+	Newest = Seventh
 )
 
 // Of returns the state format of a cluster; First for nil.

@@ -3,6 +3,7 @@ package state
 import (
 	"iter"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -45,6 +46,11 @@ func balancerKind() *kind[*clusterpb.Balancer] {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_Balancer{Balancer: b}}
 		},
 		object: (*raftpb.SnapshotItem).GetBalancer,
+		shiftTimes: func(old *clusterpb.Balancer, by time.Duration) *clusterpb.Balancer {
+			b := shallow(old)
+			b.Virtual = shiftAllocation(b.GetVirtual(), by)
+			return b
+		},
 	}
 }
 

@@ -81,6 +81,10 @@ func (tx *tx) putEndpoint(p *raftpb.PutEndpoint) error {
 	if err != nil {
 		return err
 	}
+	e.AllocatedAt = own.GetAllocatedAt()
+	if replaced.GetId() == e.GetId() {
+		e.AllocatedAt = replaced.GetAllocatedAt()
+	}
 	n := shallow(rest)
 	e.Addresses, n.Endpoints = own.GetAddresses(), append(slices.Clip(rest.GetEndpoints()), e)
 	set(tx, &tx.nodes, n)

@@ -55,6 +55,7 @@ func nodeKind() *kind[*clusterpb.Node] {
 				n.Status = shallow(n.GetStatus())
 				shiftBack(by, &n.Status.Since)
 			}
+			n.Endpoints = shiftEndpoints(n.GetEndpoints(), by)
 			n.TaintedAt = maps.Clone(n.GetTaintedAt())
 			for key, at := range n.GetTaintedAt() {
 				n.TaintedAt[key] = timestamppb.New(at.AsTime().Add(-by))

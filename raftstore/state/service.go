@@ -81,6 +81,7 @@ func shiftServiceTimes(old *clusterpb.Service, by time.Duration) *clusterpb.Serv
 		shiftBack(by, &svc.Rebalance.EndedAt)
 	}
 	svc.Job = shiftJobTimes(svc.GetJob(), by)
+	svc.Virtual = shiftAllocations(svc.GetVirtual(), by)
 	svc.ImageChecks = shiftImageChecks(svc.GetImageChecks(), by)
 	if svc.GetUpdate() == nil {
 		return svc

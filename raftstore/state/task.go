@@ -80,6 +80,7 @@ func shiftTaskTimes(old *clusterpb.Task, by time.Duration) *clusterpb.Task {
 	t := shallowTask(old)
 	shiftBack(by, &t.CreatedAt, &t.AssignedAt, &t.DesiredAt, &t.StartAfter, &t.RunningAt, &t.CrashedAt, &t.RecoveredAt, &t.ReadyChangedAt)
 	shiftBack(by, &t.PortsChangedAt)
+	t.Attachments = shiftAllocations(t.GetAttachments(), by)
 	if t.GetStatus() == nil {
 		return t
 	}
@@ -286,7 +287,7 @@ func (tx *tx) assignTask(a *raftpb.AssignTask) error {
 	t.NodeId, t.Generic = n.GetId(), a.GetGeneric()
 	now := tx.stamp
 	t.Status = &clusterpb.TaskStatus{State: lifecycle.Assigned, At: now, AppliedAt: now}
-	if pod.IsKubernetes(t.GetSpec()) && feature.PodTermination.In(tx.cluster.one()) {
+	if c := tx.cluster.one(); feature.StaleNodes.In(c) || pod.IsKubernetes(t.GetSpec()) && feature.PodTermination.In(c) {
 		t.AssignedAt = now
 	}
 	tx.setTask(t)

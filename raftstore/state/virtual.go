@@ -85,7 +85,7 @@ func (tx *tx) ownAddress(n *clusterpb.Network, old *clusterpb.Service, requested
 			}
 		}
 	}
-	own := &clusterpb.Attachment{NetworkId: n.GetId(), Addresses: slices.Clone(requested)}
+	own := &clusterpb.Attachment{NetworkId: n.GetId(), Addresses: slices.Clone(requested), AllocatedAt: tx.allocationTime()}
 	slices.SortStableFunc(own.GetAddresses(), func(a, b string) int {
 		return cmp.Compare(strings.Count(a, ":"), strings.Count(b, ":"))
 	})
@@ -132,6 +132,7 @@ func (tx *tx) chooseVirtual(n *clusterpb.Network) (*clusterpb.Attachment, error)
 			next := shallow(n)
 			next.LastVirtual = a.GetAddresses()[0]
 			tx.networks.put(next) // allocation cursor only: watchers are not notified
+			a.AllocatedAt = tx.allocationTime()
 			return a, nil
 		}
 	}

@@ -168,7 +168,10 @@ type Attachment struct {
 	Addresses []string `protobuf:"bytes,2,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// aliases are additional names of the task's service in the network. They are set for a task that was
 	// connected individually.
-	Aliases       []string `protobuf:"bytes,3,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	Aliases []string `protobuf:"bytes,3,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	// allocated_at is when the addresses got their current owner, by the leader's clock. It is unset for the addresses
+	// that a task gets together with its node. Set by the state machine.
+	AllocatedAt   *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=allocated_at,json=allocatedAt,proto3" json:"allocated_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -220,6 +223,13 @@ func (x *Attachment) GetAddresses() []string {
 func (x *Attachment) GetAliases() []string {
 	if x != nil {
 		return x.Aliases
+	}
+	return nil
+}
+
+func (x *Attachment) GetAllocatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AllocatedAt
 	}
 	return nil
 }
@@ -505,13 +515,14 @@ const file_cluster_v1_network_proto_rawDesc = "" +
 	" \x01(\bR\aremoved\x12\x16\n" +
 	"\x06former\x18\v \x03(\tR\x06former\x12=\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
-	"dockerForm\"c\n" +
+	"dockerForm\"\xa8\x01\n" +
 	"\n" +
 	"Attachment\x12\x1d\n" +
 	"\n" +
 	"network_id\x18\x01 \x01(\tR\tnetworkId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x18\n" +
-	"\aaliases\x18\x03 \x03(\tR\aaliases\"\xe9\x03\n" +
+	"\aaliases\x18\x03 \x03(\tR\aaliases\x12C\n" +
+	"\fallocated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\vallocatedAt\"\xe9\x03\n" +
 	"\vNetworkSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.cluster.v1.NetworkSpec.LabelsEntryR\x06labels\x120\n" +
@@ -582,15 +593,16 @@ var file_cluster_v1_network_proto_depIdxs = []int32{
 	8, // 1: cluster.v1.Network.updated_at:type_name -> google.protobuf.Timestamp
 	2, // 2: cluster.v1.Network.spec:type_name -> cluster.v1.NetworkSpec
 	9, // 3: cluster.v1.Network.docker_form:type_name -> cluster.v1.DockerForm
-	5, // 4: cluster.v1.NetworkSpec.labels:type_name -> cluster.v1.NetworkSpec.LabelsEntry
-	3, // 5: cluster.v1.NetworkSpec.subnets:type_name -> cluster.v1.SubnetSpec
-	6, // 6: cluster.v1.NetworkSpec.options:type_name -> cluster.v1.NetworkSpec.OptionsEntry
-	7, // 7: cluster.v1.SubnetSpec.reserved:type_name -> cluster.v1.SubnetSpec.ReservedEntry
-	8, // [8:8] is the sub-list for method output_type
-	8, // [8:8] is the sub-list for method input_type
-	8, // [8:8] is the sub-list for extension type_name
-	8, // [8:8] is the sub-list for extension extendee
-	0, // [0:8] is the sub-list for field type_name
+	8, // 4: cluster.v1.Attachment.allocated_at:type_name -> google.protobuf.Timestamp
+	5, // 5: cluster.v1.NetworkSpec.labels:type_name -> cluster.v1.NetworkSpec.LabelsEntry
+	3, // 6: cluster.v1.NetworkSpec.subnets:type_name -> cluster.v1.SubnetSpec
+	6, // 7: cluster.v1.NetworkSpec.options:type_name -> cluster.v1.NetworkSpec.OptionsEntry
+	7, // 8: cluster.v1.SubnetSpec.reserved:type_name -> cluster.v1.SubnetSpec.ReservedEntry
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_network_proto_init() }

@@ -442,7 +442,9 @@ type NodeEndpoint struct {
 	// addresses are as in Attachment.
 	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// names are the container's DNS names in the network. The first is the container's name.
-	Names         []string `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
+	Names []string `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
+	// allocated_at is as in Attachment.
+	AllocatedAt   *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=allocated_at,json=allocatedAt,proto3" json:"allocated_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -508,6 +510,13 @@ func (x *NodeEndpoint) GetAddresses() []string {
 func (x *NodeEndpoint) GetNames() []string {
 	if x != nil {
 		return x.Names
+	}
+	return nil
+}
+
+func (x *NodeEndpoint) GetAllocatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AllocatedAt
 	}
 	return nil
 }
@@ -665,8 +674,10 @@ type NodeDescription struct {
 	// spare_image_bytes is the disk space that the node offers for second copies of registry images. It is coarse, so
 	// that it rarely changes.
 	SpareImageBytes int64 `protobuf:"varint,770,opt,name=spare_image_bytes,json=spareImageBytes,proto3" json:"spare_image_bytes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// handles_stale_peers is true if the daemon applies dispatch.v1.Peer.stale_since, down and retired.
+	HandlesStalePeers bool `protobuf:"varint,800,opt,name=handles_stale_peers,json=handlesStalePeers,proto3" json:"handles_stale_peers,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *NodeDescription) Reset() {
@@ -914,6 +925,13 @@ func (x *NodeDescription) GetSpareImageBytes() int64 {
 		return x.SpareImageBytes
 	}
 	return 0
+}
+
+func (x *NodeDescription) GetHandlesStalePeers() bool {
+	if x != nil {
+		return x.HandlesStalePeers
+	}
+	return false
 }
 
 // NodeStatus is the state of a node as observed by the managers.
@@ -1224,14 +1242,15 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\vWrittenBind\x12\x18\n" +
 	"\aservice\x18\x01 \x01(\tR\aservice\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x12\x12\n" +
-	"\x04slot\x18\x03 \x01(\rR\x04slot\"\x94\x01\n" +
+	"\x04slot\x18\x03 \x01(\rR\x04slot\"\xd9\x01\n" +
 	"\fNodeEndpoint\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12!\n" +
 	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x1d\n" +
 	"\n" +
 	"network_id\x18\x03 \x01(\tR\tnetworkId\x12\x1c\n" +
 	"\taddresses\x18\x04 \x03(\tR\taddresses\x12\x14\n" +
-	"\x05names\x18\x05 \x03(\tR\x05names\"\x9f\x03\n" +
+	"\x05names\x18\x05 \x03(\tR\x05names\x12C\n" +
+	"\fallocated_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\vallocatedAt\"\x9f\x03\n" +
 	"\bNodeSpec\x128\n" +
 	"\x06labels\x18\x01 \x03(\v2 .cluster.v1.NodeSpec.LabelsEntryR\x06labels\x12E\n" +
 	"\favailability\x18\x02 \x01(\x0e2!.cluster.v1.NodeSpec.AvailabilityR\favailability\x12\x16\n" +
@@ -1245,7 +1264,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xeb\t\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xa2\n" +
+	"\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
 	"\bplatform\x18\x02 \x01(\v2\x14.cluster.v1.PlatformR\bplatform\x123\n" +
@@ -1280,7 +1300,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x0freflects_probes\x18\x91\x01 \x01(\bB\x04\xe0\xf9\x18\x04R\x0ereflectsProbes\x120\n" +
 	"\x10compares_volumes\x18\xbe\x01 \x01(\bB\x04\xe0\xf9\x18\x05R\x0fcomparesVolumes\x129\n" +
 	"\x15reserved_memory_bytes\x18\xbb\x04 \x01(\x03B\x04\xe0\xf9\x18\x05R\x13reservedMemoryBytes\x121\n" +
-	"\x11spare_image_bytes\x18\x82\x06 \x01(\x03B\x04\xe0\xf9\x18\x06R\x0fspareImageBytes\x1a9\n" +
+	"\x11spare_image_bytes\x18\x82\x06 \x01(\x03B\x04\xe0\xf9\x18\x06R\x0fspareImageBytes\x125\n" +
+	"\x13handles_stale_peers\x18\xa0\x06 \x01(\bB\x04\xe0\xf9\x18\aR\x11handlesStalePeers\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x03\n" +
@@ -1374,24 +1395,25 @@ var file_cluster_v1_node_proto_depIdxs = []int32{
 	5,  // 8: cluster.v1.Node.endpoints:type_name -> cluster.v1.NodeEndpoint
 	11, // 9: cluster.v1.Node.tainted_at:type_name -> cluster.v1.Node.TaintedAtEntry
 	4,  // 10: cluster.v1.Node.written_binds:type_name -> cluster.v1.WrittenBind
-	12, // 11: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
-	1,  // 12: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
-	0,  // 13: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
-	16, // 14: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
-	17, // 15: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
-	13, // 16: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
-	18, // 17: cluster.v1.NodeDescription.findings:type_name -> cluster.v1.Finding
-	2,  // 18: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
-	14, // 19: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
-	19, // 20: cluster.v1.NodeStatus.silence:type_name -> google.protobuf.Duration
-	16, // 21: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	9,  // 22: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
-	14, // 23: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
-	24, // [24:24] is the sub-list for method output_type
-	24, // [24:24] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	14, // 11: cluster.v1.NodeEndpoint.allocated_at:type_name -> google.protobuf.Timestamp
+	12, // 12: cluster.v1.NodeSpec.labels:type_name -> cluster.v1.NodeSpec.LabelsEntry
+	1,  // 13: cluster.v1.NodeSpec.availability:type_name -> cluster.v1.NodeSpec.Availability
+	0,  // 14: cluster.v1.NodeSpec.role:type_name -> cluster.v1.NodeRole
+	16, // 15: cluster.v1.NodeDescription.platform:type_name -> cluster.v1.Platform
+	17, // 16: cluster.v1.NodeDescription.resources:type_name -> cluster.v1.Resources
+	13, // 17: cluster.v1.NodeDescription.labels:type_name -> cluster.v1.NodeDescription.LabelsEntry
+	18, // 18: cluster.v1.NodeDescription.findings:type_name -> cluster.v1.Finding
+	2,  // 19: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
+	14, // 20: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
+	19, // 21: cluster.v1.NodeStatus.silence:type_name -> google.protobuf.Duration
+	16, // 22: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	9,  // 23: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	14, // 24: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
+	25, // [25:25] is the sub-list for method output_type
+	25, // [25:25] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }

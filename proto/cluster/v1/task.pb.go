@@ -511,7 +511,8 @@ type Task struct {
 	Blocked bool `protobuf:"varint,70,opt,name=blocked,proto3" json:"blocked,omitempty"`
 	// metadata is set once a user has edited the labels or annotations of the task's Kubernetes pod.
 	Metadata *TaskMetadata `protobuf:"bytes,95,opt,name=metadata,proto3" json:"metadata,omitempty"`
-	// assigned_at is when a Kubernetes pod got its node. Set by the state machine.
+	// assigned_at is when the task got its node and its addresses. Before state format 7, only Kubernetes pods have it.
+	// Set by the state machine.
 	AssignedAt *timestamppb.Timestamp `protobuf:"bytes,120,opt,name=assigned_at,json=assignedAt,proto3" json:"assigned_at,omitempty"`
 	// stop_grace replaces the stop grace periods of all containers. It is set by the deletion of a Kubernetes pod.
 	StopGrace *durationpb.Duration `protobuf:"bytes,130,opt,name=stop_grace,json=stopGrace,proto3" json:"stop_grace,omitempty"`

@@ -3,6 +3,7 @@ package ingress
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -79,5 +80,10 @@ func (m *Monitor) PeerPorts(ctx context.Context) error {
 		return nil
 	}
 	down := m.Unreachable()
-	return m.peerPorts.Check(ctx, m.plane.cfg.Netns, w, func(id string) bool { return down.Plain[id] || down.Encrypted[id] })
+	isSkipped := func(id string) bool {
+		// Without a session, one of the two nodes may have an outdated list of ports.
+		isOutdated := w.Leaderless || slices.ContainsFunc(w.Nodes, func(n Node) bool { return n.ID == id && n.Stale })
+		return isOutdated || down.Plain[id] || down.Encrypted[id]
+	}
+	return m.peerPorts.Check(ctx, m.plane.cfg.Netns, desired.WithoutDown(w), isSkipped)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/pathmtu"
 	"github.com/muster/muster/ingress/internal/probe"
 	"github.com/muster/muster/ingress/internal/tunnel"
@@ -26,22 +27,29 @@ const (
 type Unreachable struct {
 	// Plain applies to unencrypted networks, and Encrypted to all others.
 	Plain, Encrypted map[string]bool
+	// Silent has the nodes that respond on no overlay, among the stale nodes or, if Want.Leaderless is set, among all.
+	// It changes within a second.
+	Silent map[string]bool
 }
 
 // Monitor provides the results of the probes that a running Plane sends through its tunnels.
 type Monitor struct {
-	plane     *Plane
-	changed   wait.Signal
-	probed    wait.Signal // a round of probes has ended
-	listening probe.Listening
-	endpoints probe.Endpoints
-	peerPorts probe.PeerPorts
+	plane      *Plane
+	changed    wait.Signal
+	probed     wait.Signal // a round of probes has ended
+	suspected  wait.Signal // there may be a new suspect
+	signalsDue wait.Signal // the nodes that get offers or notices may have changed
+	listening  probe.Listening
+	endpoints  probe.Endpoints
+	peerPorts  probe.PeerPorts
 
 	mu          sync.Mutex
 	unreachable Unreachable
 	outages     []tunnel.Outage
 	working     []tunnel.Path
 	losses      []error
+	missing     map[string]bool // see tunnel.Tracker.Missing
+	responding  []string        // see tunnel.Suspects.Responding
 }
 
 // MonitorOf returns the monitor of a plane.
@@ -105,7 +113,8 @@ func (m *Monitor) ping(ctx context.Context) {
 		if p.mtu.Load() == 0 {
 			continue // there is no tunnel yet
 		}
-		w := p.want.Load()
+		w := desired.WithoutDown(p.want.Load())
+		tracker.Leaderless = w.Leaderless
 		paths, suspects := tracker.Next(tunnel.Paths(w, p.cfg.Port))
 		var examined []tunnel.Outage
 		var examining sync.WaitGroup
@@ -119,7 +128,7 @@ func (m *Monitor) ping(ctx context.Context) {
 			tracker.Record(paths, answered, examined)
 			m.measureLoss(ctx, &tracker, tracker.Suspects(paths, attempts))
 		}
-		m.publish(ctx, tracker.Status())
+		m.publish(ctx, tracker.Status(), tracker.Missing())
 	}
 }
 
@@ -132,11 +141,15 @@ func (m *Monitor) measureLoss(ctx context.Context, tracker *tunnel.Tracker, path
 	m.losses = probe.Loss(tracker.Loss())
 }
 
-func (m *Monitor) publish(ctx context.Context, s tunnel.Status) {
+func (m *Monitor) publish(ctx context.Context, s tunnel.Status, missing map[string]bool) {
 	next := Unreachable{Plain: nodeIDs(s.Down, false), Encrypted: nodeIDs(s.Down, true)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.outages, m.working = s.Outages, s.Working
+	next.Silent = m.unreachable.Silent
+	m.outages, m.working, m.missing = s.Outages, s.Working, missing
+	if len(missing) > 0 {
+		m.suspected.Notify()
+	}
 	m.probed.Notify()
 	if !reflect.DeepEqual(next, m.unreachable) {
 		m.plane.log.InfoContext(ctx, "the set of unreachable nodes changed", "plain", len(next.Plain), "encrypted", len(next.Encrypted))

@@ -125,7 +125,7 @@ func New(cfg Config) *Plane {
 	cfg.Encryption.Netns, cfg.Encryption.Log = cfg.Netns, cfg.Log
 	p.encryption = wireguard.New(cfg.Encryption)
 	p.watcher = watch.New(cfg.Netns, cfg.Log, p.encryption.Look)
-	p.monitor = &Monitor{plane: p, changed: wait.NewSignal(), probed: wait.NewSignal()}
+	p.monitor = &Monitor{plane: p, changed: wait.NewSignal(), probed: wait.NewSignal(), suspected: wait.NewSignal(), signalsDue: wait.NewSignal()}
 	p.holder = hold.New(hold.Config{Netns: cfg.Netns, Wake: cfg.Wake, Log: cfg.Log})
 	p.connections = census.New(func(addrs []netip.Addr) (map[netip.Addr]int, time.Duration, error) {
 		return flows.CountConnections(cfg.Netns, addrs)
@@ -151,6 +151,7 @@ func (p *Plane) setWant(w *Want) {
 	close(p.nextSet)
 	p.nextSet = make(chan struct{})
 	p.changed.Notify()
+	p.monitor.follow(w)
 }
 
 // Index returns the index of the last completely applied Want, or 0.

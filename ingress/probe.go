@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
 	"github.com/muster/muster/ingress/internal/hostfw"
 	"github.com/muster/muster/ingress/internal/kernel"
 	"github.com/muster/muster/ingress/internal/listeners"
@@ -78,7 +79,7 @@ func (p *Plane) networkdFindings() []Finding {
 // prober returns a prober for the paths of w.
 func (p *Plane) prober(w *Want) probe.Prober {
 	return probe.Prober{
-		Netns: p.cfg.Netns, Want: w, Port: p.cfg.Port, VNI: p.cfg.VNI, Forwarding: &p.forwarding, SilentPeers: p.encryption.Silent,
+		Netns: p.cfg.Netns, Want: desired.WithoutDown(w), Port: p.cfg.Port, VNI: p.cfg.VNI, Forwarding: &p.forwarding, SilentPeers: p.encryption.Silent,
 		MTU: func() int { return int(p.mtu.Load()) }, Limits: p.pathLimits(),
 	}
 }

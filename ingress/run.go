@@ -103,6 +103,8 @@ func (p *Plane) startLoops(ctx context.Context) (join func()) {
 	wg.Go(func() { p.sweepFlows(ctx) })
 	wg.Go(func() { p.monitor.ping(ctx) })
 	wg.Go(func() { p.monitor.survey(ctx) })
+	wg.Go(func() { p.monitor.watchSuspects(ctx) })
+	wg.Go(func() { p.monitor.sendSignals(ctx) })
 	return wg.Wait
 }
 
@@ -227,10 +229,14 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 	if err != nil {
 		return attachErr, err
 	}
+	hasReturned := p.knownWant != nil && p.knownWant.Leaderless && !w.Leaderless
 	p.known, p.knownWant, p.knownFacts = s.known, w, f
 	p.holder.Replace(plan.HeldDestinations(s.oldWant), plan.HeldDestinations(s.newWant))
 	if s.oldWant == nil || flows.MayBeStale(s.have, s.want, s.tables) {
 		err = flows.DeleteStale(k, s.oldWant, func() *Want { return s.newWant })
+		if hasReturned {
+			err = errors.Join(err, flows.DeleteUnanswered(w))
+		}
 	}
 	return attachErr, err
 }

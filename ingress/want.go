@@ -36,6 +36,8 @@ type (
 	Listener = desired.Listener
 	// Target is the address and port of a server.
 	Target = desired.Target
+	// Unknown lists the addresses that a stale node has not received.
+	Unknown = desired.Unknown
 	// Guard is the network policy for local tasks in one network. It exists only if access is
 	// restricted.
 	Guard = desired.Guard

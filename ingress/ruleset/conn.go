@@ -32,6 +32,9 @@ func Read(id ID) (*Table, error) {
 		return nil, err
 	}
 	for name, s := range t.Sets {
+		if isSetByPackets(id, name) {
+			continue
+		}
 		err := eachElement(id, name, func(e *element) {
 			s.Elements[Element{Key: string(e.key), End: e.end, Last: string(e.last)}] = string(e.value)
 		})

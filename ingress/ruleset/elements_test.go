@@ -114,8 +114,16 @@ func TestElementLengthsMatchSetTypes(t *testing.T) {
 		PutOutside(table, 6, netip.AddrPortFrom(first, 80))
 		PutPod(table, first)
 		Perimeter{first: {2}}.Shield(table, 6, netip.AddrPortFrom(first, 80))
+		PutManager(table, 1, first)
+		PutRelayedPort(table, 6, 80)
+		PutRelayedVirtual(table, first)
+		PutRelayedTask(table, first)
+		PutSilent(table, 1)
+		PutUnknownFrom(table, 1, first)
+		PutUnknownTo(table, first, first)
+		PutRetired(table, first)
 		for name, s := range table.Sets {
-			if len(s.Elements) == 0 {
+			if len(s.Elements) == 0 && !isSetByPackets(table.ID, name) {
 				t.Errorf("family %d: no element of set %s was tested", fam, name)
 			}
 			for e, v := range s.Elements {

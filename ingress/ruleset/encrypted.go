@@ -45,3 +45,10 @@ func allowOnlyFrames(f family, n Names) []Rule {
 		rule(f.nft, purpose, oif(n.Wireguard), counter(), verdict(expr.VerdictDrop)),
 	}
 }
+
+// dropMarkedPlainText drops a packet of an encrypted network if its mark has selected the unencrypted overlay. That
+// happens to a relayed connection once its relay is no longer a manager.
+func dropMarkedPlainText(f family, n Names) Rule {
+	return rule(f.nft, "drop encrypted network on plain overlay", loadMark(), n.isOurs(), oif(n.Overlay),
+		[]expr.Any{f.addr(true, 0), in(Encrypted, false)}, counter(), verdict(expr.VerdictDrop))
+}

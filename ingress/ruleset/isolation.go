@@ -18,15 +18,16 @@ func forward(f family, n Names) []Rule {
 	return slices.Concat(clampMSS(f, n), []Rule{
 		// Drop VXLAN frames from tasks. Such a frame would leave with the node's address, which other nodes trust.
 		rule(f.nft, "drop VXLAN from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
+		dropMarkedPlainText(f, n),
+		acceptRelayedReplies(f, n),
 		rule(f.nft, "drop reply from wrong node", ctDirection(ctReply), n.fromNodes(), ctAny(expr.CtKeySTATE, ctEstablished),
 			f.foreignSource(), counter(), drop),
 		rule(f.nft, "accept established", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept),
-	}, dropInvalid(f, n), allowOnlyFrames(f, n), []Rule{
-		rule(f.nft, "drop task source from wrong node", n.fromNodes(), []expr.Any{f.addr(false, 0), in(Subnets, false)},
-			f.foreignSource(), counter(), drop),
+	}, dropInvalid(f, n), allowOnlyFrames(f, n), dropForeignTasks(f, n), rejectUnknownClients(f, n), []Rule{
 		resetRevoked(f, n),
 		rule(f.nft, "apply network policy", []expr.Any{f.addr(true, 0), jumpTo(Guarded)}),
 		rule(f.nft, "accept DNAT", ctAny(expr.CtKeySTATUS, ctDNAT), accept),
+	}, rejectMoved(f, n), []Rule{
 		rule(f.nft, "drop unpublished inbound", outside, oif(n.Tasks), counter(), drop),
 		rule(f.nft, "drop unpublished inbound", outside, n.toNodes(), counter(), drop),
 		rule(f.nft, "accept published port via mesh", n.fromNodes(), f.target(), []expr.Any{in(Targets, false)}, accept),

@@ -28,7 +28,7 @@ func unsetMark() []expr.Any {
 // traverses the host's firewall. A strict reverse-path filter, such as firewalld's IPv6_rpfilter, then finds that the
 // route back to the client uses the overlay. markRoute removes the mark.
 func markReversePath(f family, n Names) Rule {
-	return rule(f.nft, "mark for reverse-path filter", iif(n.Overlay), []expr.Any{sourceMAC(), pick(Origin)}, setMark())
+	return rule(f.nft, "mark for reverse-path filter", iif(n.Overlay), markSender())
 }
 
 // markOrigin records in the connection mark which node a connection arrived through, or which node a task is connecting
@@ -39,6 +39,7 @@ func markOrigin(f family, n Names) []Rule {
 		rule(f.nft, "save ingress node in connmark", ctAny(expr.CtKeySTATE, ctNew), iif(n.Overlay), []expr.Any{
 			sourceMAC(), pick(Origin), noteMark,
 		}),
+		markRelayed(f, n),
 		rule(f.nft, "save destination node in connmark", ctAny(expr.CtKeySTATE, ctNew), iif(n.Tasks), []expr.Any{
 			f.addr(true, 0), pick(Machines),
 			&expr.Fib{Register: reg(1), ResultADDRTYPE: true, FlagDADDR: true},
@@ -56,11 +57,12 @@ func markRoute(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "clear reverse-path mark", loadMark(), n.isOurs(), iif(n.Overlay), unsetMark()),
 		rule(f.nft, "restore mark for policy routing", iif(n.Tasks), loadCtMark(), n.isOurs(), loadCtMark(), setMark()),
+		returnToSender(f, n, iif(n.Overlay), f.toExternal()), // this node is the relay
 	}
 }
 
 // clearMark clears the packet mark after the route has been selected. Otherwise the outer VXLAN packet would inherit
 // the mark and be routed into the tunnel again.
 func clearMark(f family, n Names) []Rule {
-	return []Rule{rule(f.nft, "clear mark before encapsulation", loadMark(), n.isOurs(), oif(n.Overlay), unsetMark())}
+	return []Rule{rule(f.nft, "clear mark before encapsulation", loadMark(), n.isOurs(), n.toNodes(), unsetMark())}
 }

@@ -47,6 +47,8 @@ type Names struct {
 	// HostClient is the source address that the node's own connections to pods have before SNAT. It is zero unless
 	// the node has a pod with hostNetwork.
 	HostClient netip.Addr
+	// Index is the node's index.
+	Index uint32
 }
 
 // fromNodes and toNodes match packets that enter and leave through the VXLAN devices.
@@ -121,6 +123,7 @@ func (t *Table) Hook(n Names) *Table {
 	}
 	hook("guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRaw, append(antiSpoofing(f, n), markReversePath(f, n))...)
 	hook("untracked", nftables.ChainTypeFilter, nftables.ChainHookOutput, nftables.ChainPriorityRaw, untracked(f, n)...)
+	hook("steer_local", nftables.ChainTypeRoute, nftables.ChainHookOutput, nftables.ChainPriorityMangle, returnRejections(f, n)...)
 	hook("remember", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityMangle, markOrigin(f, n)...)
 	hook("publish", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, nftables.ChainPriorityNATDest, publish(f, n)...)
 	hook("steer", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, nftables.ChainPriorityRef(afterFirewalls), markRoute(f, n)...)
@@ -143,7 +146,7 @@ func (t *Table) addSets(f family) {
 	home := nftables.MustConcatSetType(nftables.TypeEtherAddr, f.addrType)
 	virtualSlot := nftables.MustConcatSetType(f.addrType, nftables.TypeMark)
 	targetSlot := nftables.MustConcatSetType(f.addrType, nftables.TypeInetProto, nftables.TypeInetService, nftables.TypeMark)
-	for _, s := range []nftables.Set{
+	for _, s := range slices.Concat(relaySets(f), staleSets(f), []nftables.Set{
 		{Name: Ports, KeyType: port, Concatenation: true, IsMap: true, DataType: nftables.TypeVerdict},
 		{Name: Endpoints, KeyType: slot, Concatenation: true, IsMap: true, DataType: endpoint},
 		{Name: Empty, KeyType: port, Concatenation: true},
@@ -170,7 +173,7 @@ func (t *Table) addSets(f family) {
 		{Name: Encrypted, KeyType: f.addrType, Interval: true},
 		{Name: Hairpin, KeyType: pair, Concatenation: true},
 		{Name: Itself, KeyType: pair, Concatenation: true, IsMap: true, DataType: f.addrType},
-	} {
+	}) {
 		s.KeyByteOrder = binaryutil.BigEndian
 		t.Sets[s.Name] = &Set{Spec: s, Elements: make(map[Element]string)}
 	}
@@ -186,7 +189,7 @@ func (t *Table) addSets(f family) {
 // task subnets, traffic from that network still passes this check. Nested VXLAN frames are dropped, because they could
 // name any node as the sender.
 func antiSpoofing(f family, n Names) []Rule {
-	rules := append(dropFramesFromBridges(f, n),
+	rules := append(slices.Concat(dropFramesFromBridges(f, n), acceptSignals(f, n)),
 		rule(f.nft, "drop spoofed source from task", iif(n.Tasks), noReturnRoute(), counter(), verdict(expr.VerdictDrop)),
 		rule(f.nft, "drop task source from outside", n.notFromNodes(), iifNot(n.Tasks), []expr.Any{f.addr(false, 0), in(Subnets, false)},
 			noReturnRoute(), counter(), verdict(expr.VerdictDrop)),
@@ -217,24 +220,33 @@ func untracked(f family, n Names) []Rule {
 func publish(f family, n Names) []Rule {
 	ports := rule(f.nft, "published ports", f.notToLoopback(), toLocal(), port(), []expr.Any{jumpTo(Ports)})
 	fromTasks := iif(n.Tasks)
-	return slices.Concat([]Rule{dropShielded(f), translateProbe(f), ports}, redirectPodsToRelay(f, n), translatePublic(f, n),
-		publishVirtualPorts(f, fromTasks), publishVirtual(f, fromTasks), rejectUnassigned(f, n))
+	return slices.Concat([]Rule{dropShielded(f)}, rejectStale(f, n), serveProxyRelay(f, n),
+		[]Rule{translateProbe(f), relayPorts(f, n.notFromNodes(), f.notToLoopback()), ports}, redirectPodsToRelay(f, n), translatePublic(f, n),
+		[]Rule{relayVirtual(f, n)}, publishVirtualPorts(f, fromTasks), publishVirtual(f, fromTasks), rejectUnassigned(f, n),
+		publishVirtualPorts(f, n.fromNodes()), publishVirtual(f, n.fromNodes()), []Rule{resetUnassigned(f, n)})
 }
 
 // rejectUnassigned rejects packets from tasks to an unassigned cluster address. The kernel's routes would also report
 // the address as unreachable, but the kernel rate-limits those ICMP messages, so some clients would hang. These rules
 // use TCP resets, which are not rate-limited.
 func rejectUnassigned(f family, n Names) []Rule {
-	return rejectNoEndpoint(f, iif(n.Tasks), []expr.Any{f.addr(true, 0), in(Subnets, false)}, []expr.Any{
+	return rejectNoEndpoint(f, iif(n.Tasks), toUnassigned(f))
+}
+
+// toUnassigned matches packets to a cluster address that has no route.
+func toUnassigned(f family) []expr.Any {
+	return []expr.Any{
+		f.addr(true, 0), in(Subnets, false),
 		&expr.Fib{Register: reg(0), FlagDADDR: true, ResultOIF: true}, match(expr.CmpOpEq, native(0)),
-	})
+	}
 }
 
 // publishLocal is like publish, but for the node's own processes. ::1 is excluded: the kernel does not send packets
 // from ::1 to another interface, so the connection would hang. The untranslated connection is refused instead, and
 // clients of localhost fall back to 127.0.0.1.
 func publishLocal(f family, n Names) []Rule {
-	return append(serveHostPods(f, n), rule(f.nft, "published ports, local client", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)}))
+	ports := rule(f.nft, "published ports, local client", notLoopback(f), toLocal(), port(), []expr.Any{jumpTo(Ports)})
+	return slices.Concat(serveHostPods(f, n), relayProxy(f, n), []Rule{relayPorts(f, notLoopback(f)), ports})
 }
 
 // notLoopback matches all destinations except ::1.
@@ -258,6 +270,7 @@ func input(f family, n Names) []Rule {
 	}
 	rules = append(rules, dropStrayFrames(f, n)...)
 	rules = append(rules, rejectNoEndpoint(f, ctAny(expr.CtKeySTATE, ctNew), port(), []expr.Any{in(Empty, false)})...)
+	rules = append(rules, protectTunnelAddr(f, n)...)
 	rules = append(rules, acceptPodsAtRelay(f, n)...)
 	return append(rules, protectHost(f, n)...)
 }
@@ -265,7 +278,11 @@ func input(f family, n Names) []Rule {
 // rejectNoEndpoint rejects matching packets that have no endpoint, as a host does for a closed
 // port.
 func rejectNoEndpoint(f family, matches ...[]expr.Any) []Rule {
-	const purpose = "no endpoint"
+	return reject(f, "no endpoint", matches...)
+}
+
+// reject rejects matching packets as a host does for a closed port.
+func reject(f family, purpose string, matches ...[]expr.Any) []Rule {
 	which := slices.Concat(matches...)
 	return []Rule{
 		rule(f.nft, purpose, l4proto(unix.IPPROTO_TCP), which, []expr.Any{&expr.Reject{Type: tcpReset}}),
@@ -331,6 +348,8 @@ func outbound(f family, n Names) []Rule {
 			pick(Itself), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
 		}),
 		rule(f.nft, "masquerade hairpin traffic", f.pair(), []expr.Any{in(Hairpin, false)}, masquerade()),
+		// A relayed connection to a VIP keeps its source, so that network policies apply.
+		rule(f.nft, "keep source within a network", n.toNodes(), f.pair(), []expr.Any{in(Together, false)}, verdict(expr.VerdictAccept)),
 		// Masquerade a connection that comes from another node's task and goes on to a remote task. The
 		// receiving node accepts a task's source address only from the node that runs that task.
 		rule(f.nft, "masquerade transit between remote tasks", n.toNodes(), ctAny(expr.CtKeySTATUS, ctDNAT), []expr.Any{

@@ -137,7 +137,7 @@ func TestPackets(t *testing.T) {
 		"to a service of another network":        {"publish", packet{in: "mt12", from: "10.88.0.1:4000", to: "10.99.0.250:6379", proto: tcp}, prohibited},
 		"to a service of another network, IPv6":  {"publish", packet{in: "mt12", from: "[fd88::1]:4000", to: "[fd99::fa]:6379", proto: tcp}, prohibitedIPv6},
 		"to a service, from outside":             {"publish", packet{in: "eth0", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, ""},
-		"to a service, from another node":        {"publish", packet{in: "mu0", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, ""},
+		"to a service, from a stale node":        {"publish", packet{in: "mu0", mac: "02:00:00:00:00:07", from: "10.99.0.7:4000", to: "10.99.0.250:6379", proto: tcp}, "to 10.99.0.1"},
 		"to an empty service":                    {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.251:6379", proto: tcp}, reset},
 		"to an empty service, udp":               {"publish", packet{in: "mt12", from: "10.99.0.7:4000", to: "10.99.0.251:53", proto: udp}, unreachable},
 		"to an empty service, IPv6":              {"publish", packet{in: "mt12", from: "[fd99::7]:4000", to: "[fd99::fb]:6379", proto: tcp}, reset},

@@ -123,6 +123,8 @@ func (m *evaluator) do(e expr.Any) bool {
 			break
 		}
 		m.store(e.Register, native(map[bool]uint32{true: 2, false: 1}[m.p.local]))
+	case *expr.Rt: // the simulator has no routes
+		m.store(e.Register, make([]byte, familyOf(m.table.Family).addrLen))
 	case *expr.Meta:
 		m.meta(e)
 	case *expr.Ct:
@@ -155,6 +157,8 @@ func (m *evaluator) meta(e *expr.Meta) {
 		m.store(e.Register, native(groupOf(m.p.out)))
 	case e.Key == metaSecpath:
 		m.store(e.Register, []byte{m.p.secpath})
+	case e.Key == expr.MetaKeyNFPROTO:
+		m.store(e.Register, []byte{byte(m.table.Family)})
 	case e.Key == expr.MetaKeyL4PROTO:
 		m.store(e.Register, []byte{m.p.proto})
 	default:

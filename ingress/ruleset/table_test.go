@@ -17,13 +17,14 @@ func TestDifferentRulesHaveDifferentTags(t *testing.T) {
 		chains []string // the chains that change
 	}{
 		"nothing":          {func(*Names) {}, nil},
-		"overlay device":   {func(n *Names) { n.Overlay = "mu1" }, []string{"forget", "guard", "outbound", "remember", "steer"}},
-		"overlay group":    {func(n *Names) { n.OverlayGroup = 8 }, []string{"forward", "guard", "input", "outbound"}},
+		"overlay device":   {func(n *Names) { n.Overlay = "mu1" }, []string{"forward", "guard", "outbound", "remember", "steer"}},
+		"overlay group":    {func(n *Names) { n.OverlayGroup = 8 }, []string{"forget", "forward", "guard", "input", "outbound", "publish", "remember", "steer_local"}},
 		"WireGuard device": {func(n *Names) { n.Wireguard = "wg1" }, []string{"forward", "input", "untracked"}},
 		"encrypted VNI":    {func(n *Names) { n.EncryptedVNI = 4 }, []string{"input", "untracked"}},
 		"task devices":     {func(n *Names) { n.Tasks = "mv*" }, []string{"forward", "guard", "input", "outbound", "publish", "remember", "steer"}},
-		"mark tag":         {func(n *Names) { n.MarkTag = 0xff }, []string{"forget", "outbound", "steer"}},
+		"mark tag":         {func(n *Names) { n.MarkTag = 0xff }, []string{"forget", "forward", "outbound", "steer", "steer_local"}},
 		"VNI":              {func(n *Names) { n.VNI = 2 }, []string{"input"}},
+		"index":            {func(n *Names) { n.Index = 9 }, []string{"input"}},
 		"NoPickup":         {func(n *Names) { n.NoPickup = true }, []string{"input"}},
 		"VXLAN port":       {func(n *Names) { n.VXLANPort = 8472 }, []string{"forward", "guard", "input", "untracked"}},
 	}

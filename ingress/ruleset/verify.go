@@ -30,6 +30,9 @@ func (t *Table) HoldsRules() bool {
 // HoldsSet reports whether the named set has exactly the same elements in the kernel as in t. It builds no table, so it
 // is much cheaper than Read.
 func (t *Table) HoldsSet(name string) bool {
+	if isSetByPackets(t.ID, name) {
+		return true
+	}
 	elements, n, same := t.Sets[name].Elements, 0, true
 	err := eachElement(t.ID, name, func(e *element) {
 		value, ok := elements[Element{Key: string(e.key), End: e.end, Last: string(e.last)}]

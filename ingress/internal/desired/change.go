@@ -42,6 +42,7 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 	}
 	c.Old.Guards, c.New.Guards = prev.Guards, next.Guards
 	c.Old.Outside, c.New.Outside = prev.Outside, next.Outside
+	c.Old.Unknown, c.New.Unknown = prev.Unknown, next.Unknown
 	removed, added := trimCommon(prev.Tasks, next.Tasks, Task.equal)
 	moved, local := addrsOfTasks(removed, added), addrsOfTasks(prev.Tasks, next.Tasks)
 	c.Old.Ports, c.New.Ports = differingPorts(prev.Ports, next.Ports, local, moved)
@@ -93,6 +94,7 @@ func (w *Want) base() *Want {
 	b := *w
 	b.Nodes, b.Tasks, b.Guards, b.Ports, b.Services, b.Index = nil, nil, nil, nil, sharded.Map[Service]{}, 0
 	b.Outside, b.OtherFamily = nil, nil
+	b.Unknown, b.Relayed, b.Leaderless = nil, nil, false
 	return &b
 }
 

@@ -115,3 +115,15 @@ func PolicyAllows(g Guard, client netip.Addr, to Listener) bool {
 func HasPort(c Caller, to Listener) bool {
 	return c.To.Protocol == to.Protocol && c.To.Port <= to.Port && to.Port <= max(c.To.Port, c.LastPort)
 }
+
+// WithoutDown returns the Want, which may be nil, without the nodes that are marked down.
+func WithoutDown(w *Want) *Want {
+	isDown := func(n Node) bool { return n.Down }
+	if w == nil || !slices.ContainsFunc(w.Nodes, isDown) && !slices.ContainsFunc(w.OtherFamily, isDown) {
+		return w
+	}
+	live := *w
+	live.Nodes = slices.DeleteFunc(slices.Clone(w.Nodes), isDown)
+	live.OtherFamily = slices.DeleteFunc(slices.Clone(w.OtherFamily), isDown)
+	return &live
+}

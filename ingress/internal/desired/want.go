@@ -15,8 +15,7 @@ import (
 type Want struct {
 	// Self is this node. Its Attachments are not used.
 	Self Node
-	// Nodes are the other nodes, except those that are down. Nodes without tasks are included,
-	// because clients connect through them.
+	// Nodes are the other nodes. Nodes without tasks are included, because clients connect through them.
 	Nodes []Node
 	// OtherFamily are the nodes whose Underlay is not in this node's address family. The Plane moves them here from
 	// Nodes, and programs nothing for them.
@@ -38,6 +37,13 @@ type Want struct {
 	Guards []Guard
 	// Outside are the endpoints that have the address of a node or of an external host, in any order.
 	Outside []Target
+	// Unknown are the addresses that stale nodes have not received.
+	Unknown []Unknown
+	// Relayed are the IDs of the stale nodes to which this node offers itself as a relay, while they respond.
+	Relayed []string
+	// Leaderless is true while this node has no session, so that the Want may be outdated. The node then probes the
+	// peers that stop responding more often, and notifies no peer that it is down.
+	Leaderless bool
 	// Proxy is true if the HTTP proxy runs on this node. Tasks may then connect to the node's ports 80 and 443.
 	Proxy bool
 	// DenyEgress blocks the containers in bridge networks from other hosts. Network.Internal does so for tasks.
@@ -108,6 +114,26 @@ type Node struct {
 	// Blocks are prefixes of 256 ingress addresses that belong to the node. Attachments may omit an address in a block
 	// if that address accepts no connections from other nodes.
 	Blocks []netip.Prefix
+	// Manager is true if the node may relay connections, for this node and for stale nodes.
+	Manager bool
+	// Stale is true if the node has no session, or has just had none. Its tasks' connections may come through a manager.
+	Stale bool
+	// Down is true if a stale node is marked down. Its tunnel and its ports are not monitored.
+	Down bool
+	// Silent is true if a down node does not respond to probes. Its connections are rejected.
+	Silent bool
+	// Retired are the addresses of a down node's tasks that are cut off from the cluster. They are not in Attachments.
+	Retired []netip.Addr
+}
+
+// Unknown lists the local addresses and VIPs that were allocated after a stale node's last update. The node may associate
+// them with other services, so its connections to them are rejected.
+type Unknown struct {
+	// Index is the stale node's index.
+	Index uint32
+	Addrs []netip.Addr
+	// Down also rejects the connections from these addresses to the node's tasks.
+	Down bool
 }
 
 // Network is a network that tasks get their addresses from.
@@ -122,6 +148,8 @@ type Network struct {
 	Ingress bool
 	// Internal is set if the network has no external access.
 	Internal bool
+	// Local is set if the network connects only the tasks of one node.
+	Local bool
 	// HostAccess is set if the network's tasks may connect to all ports of their own node.
 	HostAccess bool
 	// MTU is the largest packet that tasks send in the network, in bytes. If it is zero or exceeds

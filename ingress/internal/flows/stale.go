@@ -80,6 +80,7 @@ type classifier struct {
 	ports   map[desired.PortKey]desired.Port
 	guards  map[netip.Addr]desired.Guard
 	outside set.Set[desired.Target]
+	retired set.Set[netip.Addr]
 	// before is the previous state, or nil if it is unknown. Both states may be partial Wants from
 	// desired.ChangeOf. Anything that they omit is then unchanged.
 	before *classifier
@@ -90,6 +91,7 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 		subnets: desired.AllSubnets(w), tasks: make(map[netip.Addr]bool), local: local,
 		endpoints: make(map[desired.PortKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
 		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w), targets: udpTargets(w), outside: set.Of(w.Outside),
+		retired: make(set.Set[netip.Addr]),
 	}
 	for _, p := range w.Ports {
 		s.ports[desired.KeyOf(p)] = p
@@ -102,6 +104,9 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 	for _, n := range w.Nodes {
 		for _, a := range desired.NodeTaskAddrs(n) {
 			s.tasks[a.Unmap()] = true
+		}
+		for _, a := range n.Retired {
+			s.retired.Add(a)
 		}
 	}
 	udp := *w
@@ -208,6 +213,9 @@ func (s *classifier) isTarget(virtual, endpoint netip.Addr) bool {
 // former endpoints, UDP flows to ports that got their first endpoints, flows to ports whose addresses or allowed
 // clients changed, and flows to tasks whose network policy changed.
 func (s *classifier) filters() (filters []conntrack.Filter) {
+	if len(s.retired.Minus(s.before.retired)) > 0 { // no filter selects flows by client
+		return []conntrack.Filter{{}}
+	}
 	gone := make(set.Set[netip.Addr])
 	for a := range s.before.tasks {
 		if !s.tasks[a] {
@@ -271,7 +279,7 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 	switch {
 	case isClosed(f):
 		return false
-	case s.isGone(server):
+	case s.isGone(server), s.retired.Has(f.Client):
 		return true
 	case s.local[called] && called != server && s.isBalanced(f) && !desired.PortAllows(s.ports[port], f.Client, called):
 		return true
@@ -303,10 +311,10 @@ func (s *classifier) isDenied(f *conntrack.Flow) bool {
 	return len(g.Callers) > 0 && !s.local[f.Client] && !desired.PolicyAllows(g, f.Client, desired.Listener{Protocol: f.Protocol, Port: f.Server.Port()})
 }
 
-// isGone reports whether the address no longer belongs to a task.
+// isGone reports whether the address no longer belongs to a task. The server of a relayed flow is a VIP.
 func (s *classifier) isGone(a netip.Addr) bool {
 	if s.before == nil {
-		return s.isTaskAddr(a) && !s.tasks[a]
+		return s.isTaskAddr(a) && !s.tasks[a] && s.virtual[a] == nil
 	}
 	return s.before.tasks[a] && !s.tasks[a]
 }
@@ -336,7 +344,7 @@ func MayBeStale(have, want *netstate.State, tables netstate.TableChanges) bool {
 		if c.Rebuild != "" || len(c.AddElements[ruleset.Ports])+len(c.AddElements[ruleset.Guarded]) > 0 {
 			return true
 		}
-		for _, name := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.VirtualTargets, ruleset.Hairpin, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
+		for _, name := range []string{ruleset.Endpoints, ruleset.VirtualEndpoints, ruleset.VirtualTargets, ruleset.Hairpin, ruleset.Homes, ruleset.PortClients, ruleset.PortAddresses, ruleset.Callers} {
 			if len(c.DelElements[name]) > 0 {
 				return true
 			}

@@ -102,6 +102,7 @@ func (o Overlay) plan(s *netstate.State, w *desired.Want, f Facts) {
 	for _, n := range w.Nodes {
 		if !o.encrypted || n.Key != (wireguard.Key{}) {
 			o.planNode(s, n, networks)
+			o.planRelayRoutes(s, w, n)
 		}
 	}
 }
@@ -172,7 +173,7 @@ func (o Overlay) planNode(s *netstate.State, n desired.Node, networks map[string
 			Mark: reserved.NodeMark(n.Index), Mask: reserved.MarkAll, Table: reserved.NodeTable(n.Index),
 		})
 	}
-	for _, at := range n.Attachments {
+	for _, at := range append(retiredAttachments(n, networks), n.Attachments...) {
 		if network, known := networks[at.Network]; !known || !o.carries(network) {
 			continue
 		}

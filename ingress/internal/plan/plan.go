@@ -107,7 +107,7 @@ func names(w *desired.Want, f Facts) ruleset.Names {
 		Overlay: reserved.Overlay, OverlayGroup: reserved.OverlayGroup, Tasks: reserved.TaskLinkPrefix + "*", Wireguard: wireguard.Device,
 		MarkTag: reserved.MarkTag, MarkTagMask: reserved.MarkTagMask, HostAccessGroup: reserved.HostAccessGroup,
 		VNI: uint32(f.VNI), EncryptedVNI: uint32(encryptedVNI(f)), VXLANPort: uint16(f.Port), NoPickup: f.NoPickup, Proxy: f.Proxy,
-		Underlay: w.Self.Underlay.Unmap(), Public: w.Self.Public, DenyEgress: f.DenyEgress,
+		Underlay: w.Self.Underlay.Unmap(), Public: w.Self.Public, DenyEgress: f.DenyEgress, Index: w.Self.Index,
 		Probes: [2]netip.Prefix{reserved.OverlayRange(reserved.Overlay), reserved.OverlayRange(reserved.EncryptedOverlay)}, MSS6: mss6(w, f),
 	}
 	pods := podAccessOf(w)

@@ -51,6 +51,8 @@ func planTable(t *ruleset.Table, w *desired.Want, f Facts) *ruleset.Table {
 	waiting := HeldDestinations(w)
 	r.putPorts(w, waiting)
 	r.putVirtual(w, waiting)
+	r.putRelay(w, devices)
+	r.putStale(w, devices)
 	if f.Perimeter != nil {
 		r.putShields(w, f)
 	}

@@ -34,6 +34,9 @@ const (
 
 	// ProbePort is the TCP source port of the probes of tasks and published ports.
 	ProbePort = 4789
+	// ProxyRelayPort is the TCP port of a node's tunnel address at which its HTTP proxy reaches the relay's. ProxyDownPort
+	// is open there while the node is marked down.
+	ProxyRelayPort, ProxyDownPort = 4789, 4790
 
 	HostAccessGroup = 4790 // device group of veths whose tasks may connect to their node
 
@@ -54,6 +57,15 @@ const (
 	TaskChain   = "MUSTER-TASKS"
 	BridgeChain = "MUSTER-BRIDGES"
 	ProbeChain  = "MUSTER-PROBE"
+)
+
+// Signal is a datagram to the kernel of a stale node. Its value is the length of the payload, in bytes.
+type Signal byte
+
+// The signals.
+const (
+	Offer  Signal = 1 // the sender, a manager, relays the node's connections
+	Notice Signal = 2 // the node is marked down
 )
 
 // MAC is a comparable MAC address.

@@ -25,6 +25,8 @@ type Tracker struct {
 	paths  []*state
 	states map[Key]*state
 	lossy  bool // this node loses packets
+	// Leaderless is true if this node had no session at the start of the round.
+	Leaderless bool
 }
 
 type state struct {
@@ -82,12 +84,21 @@ func (s *state) group() string {
 
 // Record stores the results of the current round. answered is indexed like probed.
 func (t *Tracker) Record(probed []Path, answered []bool, examined []Outage) {
+	wasReported := make(map[Key]bool, len(probed))
 	for i, p := range probed {
+		wasReported[p.Key] = t.states[p.Key].reported
 		t.states[p.Key].record(answered[i]) //nolint:gosec // both slices have the same length
 	}
 	for _, o := range examined {
 		if s := t.states[o.Key]; s.lost > 0 { // the cause of a path that is recovering must not change
 			s.Outage = o
+		}
+	}
+	// A node that reaches neither a leader nor the other host may have lost its own link. A report would reach the
+	// managers only after the repair, and keep traffic away from this node for three more rounds.
+	for _, p := range probed {
+		if s := t.states[p.Key]; t.Leaderless && s.HostSilent && !wasReported[p.Key] {
+			s.reported = false
 		}
 	}
 }
@@ -130,4 +141,20 @@ func (t *Tracker) Status() (status Status) {
 		}
 	}
 	return status
+}
+
+// Missing returns the IDs of the nodes of which no path responded to its last probe.
+func (t *Tracker) Missing() map[string]bool {
+	missing := make(map[string]bool)
+	for _, s := range t.paths {
+		if s.lost > 0 {
+			missing[s.NodeID] = true
+		}
+	}
+	for _, s := range t.paths {
+		if s.lost == 0 {
+			delete(missing, s.NodeID)
+		}
+	}
+	return missing
 }

@@ -46,6 +46,36 @@ func TestHysteresis(t *testing.T) {
 	}
 }
 
+// A node without a session does not report a host that it cannot reach at all, and uses it again after one response.
+func TestOwnLinkFailureIsNotReported(t *testing.T) {
+	for _, tt := range []struct {
+		name, results, sessions, want string
+		isHostSilent                  bool
+	}{
+		{"link down", "+-----+", "yynnnny", "...aaa.", true},
+		{"the other host stays away", "+------", "yynnnyy", "...aaRR", true},
+		{"election during an outage", "+-----+", "yyyynny", "...RRRR", true},
+		{"closed tunnel", "+-----+", "yynnnny", "...RRRR", false},
+	} {
+		var tracker Tracker
+		var got []byte
+		for i, result := range tt.results {
+			tracker.Leaderless = tt.sessions[i] == 'n'
+			probed, suspects := tracker.Next(somePaths(1))
+			var examined []Outage
+			for _, p := range suspects {
+				examined = append(examined, Outage{p, tt.isHostSilent})
+			}
+			tracker.Record(probed, []bool{result == '+'}, examined)
+			s := tracker.Status()
+			got = append(got, ".aR"[len(s.Down)+len(s.Outages)])
+		}
+		if string(got) != tt.want {
+			t.Errorf("%s: %s gives %s, want %s", tt.name, tt.results, got, tt.want)
+		}
+	}
+}
+
 func TestRoundsAreBoundedAndReachEveryPath(t *testing.T) {
 	var tracker Tracker
 	paths := somePaths(1000)

@@ -1,0 +1,40 @@
+package flows
+
+import (
+	"errors"
+	"net/netip"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/muster/muster/ingress/conntrack"
+	"github.com/muster/muster/ingress/internal/cidr"
+	"github.com/muster/muster/ingress/internal/desired"
+)
+
+// DeleteUnanswered deletes the entries of the TCP connection attempts that were balanced to a task and have had no
+// response, so that their retransmissions are balanced again. A node calls it when it has missed updates, because such a
+// task's address may have another owner by then. It operates in the network namespace of the calling thread.
+func DeleteUnanswered(w *desired.Want) error {
+	c, err := conntrack.Dial()
+	if err != nil {
+		return err
+	}
+	defer func() { go c.Close() }() // as in DeleteStale
+	var unanswered []conntrack.Flow
+	subnets := desired.AllSubnets(w)
+	err = c.Each(conntrack.Filter{Protocol: unix.IPPROTO_TCP}, func(f *conntrack.Flow) {
+		if isUnanswered(f, subnets) {
+			unanswered = append(unanswered, f.Keep())
+		}
+	})
+	for _, f := range unanswered {
+		if failure := c.Delete(f); !errors.Is(failure, unix.ENOENT) {
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}
+
+func isUnanswered(f *conntrack.Flow, subnets []netip.Prefix) bool {
+	return f.TCPState == conntrack.TCPSynSent && f.Called != f.Server && cidr.Contains(subnets, f.Server.Addr())
+}

@@ -66,6 +66,8 @@ type Feed struct {
 	trusted []string
 	// self holds the arguments of the last Locate.
 	self locality.Node
+	// nodeIndex is the argument of the last SetNodeIndex.
+	nodeIndex uint32
 	// have is the table that the proxy currently has. haveID is that table's ID. The ID is empty if the table is
 	// unknown.
 	have   snapshot
@@ -78,15 +80,17 @@ type Feed struct {
 
 // snapshot is the desired table at an index of the cluster's state.
 type snapshot struct {
-	hosts    sharded.Map[*dispatchpb.MeshHost]
-	excluded []string
-	trusted  []string
-	self     locality.Node
-	index    uint64
+	hosts     sharded.Map[*dispatchpb.MeshHost]
+	excluded  []string
+	trusted   []string
+	self      locality.Node
+	nodeIndex uint32
+	index     uint64
 }
 
 func (s snapshot) sameTable(o snapshot) bool {
-	return s.hosts == o.hosts && slices.Equal(s.excluded, o.excluded) && slices.Equal(s.trusted, o.trusted) && s.self == o.self
+	return s.hosts == o.hosts && slices.Equal(s.excluded, o.excluded) && slices.Equal(s.trusted, o.trusted) &&
+		s.self == o.self && s.nodeIndex == o.nodeIndex
 }
 
 // NewFeed returns a feed. The proxy does not have to be running.
@@ -112,6 +116,13 @@ func (f *Feed) Locate(nodeID, zone string) {
 	f.self = locality.Node{ID: nodeID, Zone: zone}
 }
 
+// SetNodeIndex sets the node's index, with which the proxy finds its relay. It takes effect with the next Set.
+func (f *Feed) SetNodeIndex(index uint32) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.nodeIndex = index
+}
+
 // Set sets the desired table without blocking. excluded are the local tasks that must get no requests.
 func (f *Feed) Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, index uint64) {
 	f.mu.Lock()
@@ -120,7 +131,7 @@ func (f *Feed) Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []string, i
 	if f.want == nil || needed != (f.want.hosts.Len() > 0) {
 		f.cfg.Demand(needed)
 	}
-	f.want = &snapshot{hosts, excluded, f.trusted, f.self, index}
+	f.want = &snapshot{hosts, excluded, f.trusted, f.self, f.nodeIndex, index}
 	switch {
 	case !needed:
 		f.have, f.haveID, f.behind, f.err = *f.want, "", time.Time{}, nil
@@ -242,7 +253,7 @@ func newUpdate(have, want snapshot, base string) (*server.Update, error) {
 	if base == "" || have.self != want.self {
 		have, base = snapshot{}, ""
 	}
-	u := &server.Update{ID: id.New(), Base: base, Excluded: want.excluded, Trusted: want.trusted, Self: want.self}
+	u := &server.Update{ID: id.New(), Base: base, Excluded: want.excluded, Trusted: want.trusted, Self: want.self, Index: want.nodeIndex}
 	for _, name := range want.hosts.Since(have.hosts) {
 		h := want.hosts.Get(name)
 		if h == nil {

@@ -167,18 +167,10 @@ func (x *exchange) pinned() string {
 
 // amend adjusts a task's response before it is sent to the client, for example by adding the sticky cookie.
 func (x *exchange) amend(r *http.Response) error {
-	if r.StatusCode == http.StatusSwitchingProtocols {
-		// Record the status here, because ReverseProxy writes this response directly to the hijacked connection.
-		x.out.code = r.StatusCode
-	} else {
-		x.closeIfUploading()
-	}
 	x.route.waits.record(x.resource, time.Since(x.startedAt))
 	x.restorePrefix(r.Header)
 	x.decorate(r.Header)
-	if len(r.Header["Content-Type"]) == 0 {
-		x.out.Header()["Content-Type"] = nil // keeps net/http from guessing a type, possibly HTML
-	}
+	x.passResponse(r)
 	if x.route.spec.GetSticky() && x.pinned() != x.backend.pin() {
 		cookie := http.Cookie{ //nolint:gosec // Secure would disable the cookie on a route without TLS
 			Name: x.route.cookieName(), Value: x.backend.pin(), Path: rooted(x.route.prefix()),
@@ -187,6 +179,19 @@ func (x *exchange) amend(r *http.Response) error {
 		r.Header.Add("Set-Cookie", cookie.String())
 	}
 	return nil
+}
+
+// passResponse prepares the client's connection for the response of a backend.
+func (x *exchange) passResponse(r *http.Response) {
+	if r.StatusCode == http.StatusSwitchingProtocols {
+		// Record the status here, because ReverseProxy writes this response directly to the hijacked connection.
+		x.out.code = r.StatusCode
+	} else {
+		x.closeIfUploading()
+	}
+	if len(r.Header["Content-Type"]) == 0 {
+		x.out.Header()["Content-Type"] = nil // keeps net/http from guessing a type, possibly HTML
+	}
 }
 
 // fail responds to a request that got no response from a task. The details go only to the access log.

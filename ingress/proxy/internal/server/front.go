@@ -44,10 +44,13 @@ func parseAddr(s string) netip.Addr {
 }
 
 // listener limits the open connections, and accepts the PROXY protocol from trusted proxies. A trusted proxy carries the
-// connections of many clients, so only the total limit applies to it.
+// connections of many clients, so only the total limit applies to it, and to another node's proxy.
 func (h *handler) listener(l net.Listener) net.Listener {
 	trusts := func(conn net.Conn) bool { return h.table.Load().trusted.contain(parseAddr(conn.RemoteAddr().String())) }
-	return frontListener{quota.ListenerExcept(l, maxConnections, maxConnectionsEach, trusts), trusts}
+	isShared := func(conn net.Conn) bool {
+		return trusts(conn) || h.table.Load().relay.connects(conn.LocalAddr().String(), conn.RemoteAddr().String())
+	}
+	return frontListener{quota.ListenerExcept(l, maxConnections, maxConnectionsEach, isShared), trusts}
 }
 
 type frontListener struct {

@@ -57,16 +57,17 @@ func newHandler(access, log *slog.Logger) *handler {
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == healthPath {
-		h.serveHealth(w)
+		h.serveHealth(r.Context(), w)
 		return
 	}
 	x := &exchange{handler: h, in: r, name: hostName(r.Host), startedAt: time.Now()}
 	x.resource = uint32(xxhash.Sum64String(r.Method) ^ xxhash.Sum64String(x.path()))
-	x.client, x.secure = h.table.Load().origin(r)
+	t := h.table.Load()
+	x.client, x.secure = t.origin(r)
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
 	// Use defer, because ReverseProxy panics if the task aborts its response.
 	defer x.finish(r.Context())
-	x.serve() //nolint:contextcheck // x.in has the context
+	x.dispatch(t.relay) //nolint:contextcheck // x.in has the context
 	x.returned = true
 }
 

@@ -24,9 +24,9 @@ const (
 func isWithin(at *time.Time, d time.Duration) bool { return at != nil && time.Since(*at) < d }
 
 // serveHealth serves healthPath.
-func (h *handler) serveHealth(w http.ResponseWriter) {
+func (h *handler) serveHealth(ctx context.Context, w http.ResponseWriter) {
 	w.Header().Set("Cache-Control", "no-store")
-	if isWithin(h.withdrawnAt.Load(), withdrawalLifetime) {
+	if isWithin(h.withdrawnAt.Load(), withdrawalLifetime) || h.table.Load().relay.isAbandoned(ctx) {
 		http.Error(w, `this node cannot serve routes: see "muster findings"`, http.StatusServiceUnavailable)
 		return
 	}

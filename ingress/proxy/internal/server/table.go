@@ -21,6 +21,7 @@ type table struct {
 	hosts    sharded.Map[*host]
 	excluded map[string]bool // task IDs
 	trusted  prefixes
+	relay    *relay // nil if the node has no index
 	// replaced is closed when a newer table is in use.
 	replaced chan struct{}
 }
@@ -42,7 +43,7 @@ func newTable() *table { return &table{replaced: make(chan struct{})} }
 func (t *table) with(u *Update, changed []*dispatchpb.MeshHost) (next *table, retired []*backend) {
 	next = newTable()
 	next.id, next.excluded = u.ID, make(map[string]bool, len(u.Excluded))
-	next.trusted = parsePrefixes(u.Trusted)
+	next.trusted, next.relay = parsePrefixes(u.Trusted), newRelay(u.Index, t.relay)
 	for _, id := range u.Excluded {
 		next.excluded[id] = true
 	}

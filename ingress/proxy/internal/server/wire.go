@@ -46,6 +46,8 @@ type Update struct {
 	Trusted []string
 	// Self is the proxy's node. It applies only to Hosts.
 	Self locality.Node
+	// Index is the index of the proxy's node, or 0 if the data plane has no rules for relays.
+	Index uint32
 }
 
 // Status is the response to an update.

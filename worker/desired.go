@@ -23,6 +23,8 @@ type desiredState struct {
 	self locality.Node
 	// index is 0 until the first assignments arrive after the daemon starts.
 	index uint64
+	// endpointsIndex is the index of the last assignments that changed a port, a service or a host.
+	endpointsIndex uint64
 	// meshDigest is the mesh digest from the last assignments.
 	meshDigest []byte
 	tasks      map[string]*dispatchpb.TaskAssignment
@@ -65,10 +67,13 @@ func (h *desiredState) ownPorts(ports []port.Key) []port.Key {
 	return ports
 }
 
+// peerList returns the peers that are not down.
 func (h *desiredState) peerList() []*dispatchpb.Peer {
 	peers := make([]*dispatchpb.Peer, 0, len(h.peers))
 	for _, p := range h.peers {
-		peers = append(peers, p.Peer)
+		if !p.GetDown() {
+			peers = append(peers, p.Peer)
+		}
 	}
 	return peers
 }
@@ -103,6 +108,10 @@ func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gon
 	if a.GetFull() {
 		clear(next.tasks)
 	}
+	next.endpointsIndex = h.endpointsIndex
+	if changesEndpoints(a) {
+		next.endpointsIndex = next.index
+	}
 	for _, t := range a.GetTasks() {
 		next.tasks[t.GetTask().GetId()] = t
 	}
@@ -133,6 +142,10 @@ func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gon
 	}
 	slices.Sort(gone)
 	return next, gone, nil
+}
+
+func changesEndpoints(a *dispatchpb.Assignments) bool {
+	return len(a.GetPorts())+len(a.GetGonePorts())+len(a.GetServices())+len(a.GetGoneServices())+len(a.GetHosts())+len(a.GetGoneHosts()) > 0
 }
 
 // servicesWithPreference returns the services whose endpoints in the data plane depend on the node's zone.

@@ -115,7 +115,7 @@ func TestSavedStateMatchesInMemoryState(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if diff := cmp.Diff(h, restoreDesired("n1", saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index", "meshDigest"),
+		if diff := cmp.Diff(h, restoreDesired("n1", saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index", "endpointsIndex", "meshDigest"),
 			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
 			cmp.Transformer("hosts", sharded.Map[*dispatchpb.MeshHost].Values),
 			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {

@@ -79,7 +79,7 @@ func (w *Worker) awaitFailovers(ctx context.Context) error {
 // from them since start. It does not wait if the node is alone or has no session.
 func (w *Worker) AwaitDNS(ctx context.Context, start time.Time) {
 	desired := w.currentDesired()
-	for len(desired.peers) > 0 && time.Since(start) < desired.settings.GetDnsLinger().AsDuration() && w.hasSession() {
+	for len(desired.peerList()) > 0 && time.Since(start) < desired.settings.GetDnsLinger().AsDuration() && w.hasSession() {
 		if !wait.Sleep(ctx, evacuationPeriod) {
 			return
 		}

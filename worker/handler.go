@@ -61,6 +61,8 @@ func (h *handler) Connected(ctx context.Context, conn grpc.ClientConnInterface) 
 		defer h.mu.Unlock()
 		if h.sessionEnded == ctx.Done() { // the next session has not started yet
 			h.disconnectedAt = time.Now()
+			h.mesh.due.Notify()
+			time.AfterFunc(electionGrace, h.mesh.due.Notify)
 		}
 	})
 	h.leases.session.Store(&conn)

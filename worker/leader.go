@@ -42,7 +42,7 @@ func (w *Worker) commitsStatus(ctx context.Context, taskID string) bool {
 
 // hasLeader reports whether the node has a session, and has applied its assignments. Unlike reachesLeader, it costs no
 // write, and is wrong for the few seconds until a broken session times out.
-func (w *Worker) hasLeader() bool { return w.DisconnectedFor() == 0 && w.assigned.Load() }
+func (w *Worker) hasLeader() bool { return w.hasSession() && w.assigned.Load() }
 
 func (w *Worker) isLeaderless() bool {
 	if w.hadSession() {

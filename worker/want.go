@@ -42,7 +42,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 		w.Networks = append(w.Networks, ingress.Network{
 			ID: n.GetId(), Name: n.GetName(), Subnets: parsePrefixes(n.GetSubnets()),
 			Ingress: n.GetId() == network.Ingress, Internal: n.GetInternal(), MTU: int(network.MTU(n.GetOptions())), Encrypted: n.GetEncrypted(),
-			HostAccess: network.HasHostAccess(n.GetOptions()),
+			HostAccess: network.HasHostAccess(n.GetOptions()), Local: n.GetLocal(),
 		})
 	}
 	local := h.localNetworks()
@@ -50,6 +50,7 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 	w.Nodes = slices.Grow(w.Nodes, len(h.peers))
 	for _, id := range slices.Sorted(maps.Keys(h.peers)) {
 		n := h.peers[id].kernel
+		n.Manager = h.isManager(id)
 		if len(local) > 0 {
 			n.Attachments = slices.DeleteFunc(slices.Clone(n.Attachments), elsewhere)
 		}
@@ -87,6 +88,7 @@ func newPeer(p *dispatchpb.Peer) *peer {
 	}
 	control, _ := netip.ParseAddrPort(p.GetControlAddr()) // the port is optional
 	n.Name, n.ControlPort, n.NAT, n.Legacy = p.GetHostname(), control.Port(), parseAddr(p.GetNatAddr()), !p.GetReflectsProbes()
+	n.Down, n.Retired = p.GetDown(), parseAddrs(p.GetRetired())
 	copy(n.Key[:], p.GetWireguardKey())
 	return &peer{p, n}
 }

@@ -38,6 +38,7 @@ type Worker struct {
 	mesh        *mesh
 	dnsSync     *dnsSync
 	pendingVIPs pendingVIPs
+	stalePeers  stalePeers
 	lostPeers   lostPeers
 	steering    steering
 	images      *imageReporter
@@ -121,7 +122,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 
 			Admit:     w.writers.admit,
 			Fence:     w.leases.admit,
-			Nodes:     func() int { return len(w.currentDesired().peers) + 1 },
+			Nodes:     func() int { return len(w.currentDesired().peerList()) + 1 },
 			NodeIP:    func() string { return w.dataAddr },
 			Routed:    func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
 			Targets:   func(t *clusterpb.Task) []uint16 { return awaitedPorts(w.currentDesired(), t) },
@@ -256,7 +257,7 @@ func (w *Worker) Observed(yield func(*clusterpb.Task, *clusterpb.TaskStatus) boo
 // Networks returns the cluster's networks as last received from managers.
 func (w *Worker) Networks() []*dispatchpb.Network { return w.currentDesired().settings.GetNetworks() }
 
-// Peers returns the other nodes as last received from managers.
+// Peers returns the other nodes that are not down, as last received from managers.
 func (w *Worker) Peers() []*dispatchpb.Peer { return w.currentDesired().peerList() }
 
 // Refusal returns the error with which a manager has rejected this node since its last session, or
@@ -283,10 +284,10 @@ func (w *Worker) refresh() *ingress.Want {
 	// Read the tasks before the desired state. A task is attached before it reaches the ready state, so a Want never
 	// omits a task that an older Want had.
 	snapshots := w.tasks.snapshots()
+	isLeaderless := !w.hasLeader() // likewise, so that an outdated Want never counts as current
 	h := w.currentDesired()
-	if w.cfg.Paths != nil {
-		h = w.steering.apply(h, w.cfg.Paths.Unreachable())
-	}
+	avoid := w.unreachable(h, isLeaderless)
+	h = w.steering.apply(h, avoid)
 	// A task waits for the resolver before it starts, so the relay comes first.
 	if w.cfg.RelayKube != nil {
 		w.cfg.RelayKube(podNamespaces(snapshots, w.cfg.Names.Netns), h.settings.GetKubeManagers())
@@ -304,14 +305,18 @@ func (w *Worker) refresh() *ingress.Want {
 		w.cfg.LocateProxy(h.self.ID, h.self.Zone)
 	}
 	if w.cfg.Proxy != nil {
+		if p, ok := w.cfg.Proxy.(interface{ SetNodeIndex(index uint32) }); ok {
+			p.SetNodeIndex(h.settings.GetSelfIndex())
+		}
 		w.cfg.Proxy.Set(h.hosts, notServing(h, snapshots), h.index)
 	}
 	want := wantOf(h, snapshots, w.cfg.NodeID, local, w.cfg.Own...)
 	if want != nil {
-		want.Self.NoInbound = w.noInbound
+		want.Self.NoInbound, want.Leaderless = w.noInbound, isLeaderless
 		if local != w.dataAddr {
 			want.Self.Public = parseAddr(w.dataAddr)
 		}
+		w.stalePeers.apply(want, h, avoid.Silent, w.mayRelay(h), w.mesh.due.Notify)
 		w.lostPeers.retain(want, h, w.mesh.due.Notify)
 	}
 	return want

@@ -68,7 +68,7 @@ func Node(g Given) (*clusterpb.NodeDescription, error) {
 		Version: g.Version, ContainerdVersion: g.ContainerdVersion, Labels: g.Labels,
 		ControlAddr: g.ControlAddr, DataAddr: g.DataAddr, GossipAddr: g.GossipAddr,
 		Kernel: kernel, Addresses: g.Addresses, Networks: g.Networks, Routes: g.Routes, Mtu: g.MTU, EncryptedMtu: g.EncryptedMTU,
-		WireguardKey: g.WireguardKey, Devices: g.Devices, RoutesBlocks: true, ReflectsProbes: true,
+		WireguardKey: g.WireguardKey, Devices: g.Devices, RoutesBlocks: true, ReflectsProbes: true, HandlesStalePeers: true,
 	}, nil
 }
 

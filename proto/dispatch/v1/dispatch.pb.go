@@ -2169,7 +2169,15 @@ type Peer struct {
 	ReflectsProbes bool `protobuf:"varint,13,opt,name=reflects_probes,json=reflectsProbes,proto3" json:"reflects_probes,omitempty"`
 	// nat_addr is the IP address to which a router translates the peer's address. It is empty if there is no sign of
 	// NAT, or if data_addr is that address. It is used only for diagnosis.
-	NatAddr       string `protobuf:"bytes,14,opt,name=nat_addr,json=natAddr,proto3" json:"nat_addr,omitempty"`
+	NatAddr string `protobuf:"bytes,14,opt,name=nat_addr,json=natAddr,proto3" json:"nat_addr,omitempty"`
+	// stale_since is set while the peer is disconnected or down. It is when the leader last received a message from the
+	// peer. The peer may associate an address that was allocated since then with the address's previous owner.
+	StaleSince *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=stale_since,json=staleSince,proto3" json:"stale_since,omitempty"`
+	// down is true if the peer is marked down. Its tasks are endpoints only where no other task is, and get connections
+	// only while the peer's kernel responds to probes.
+	Down bool `protobuf:"varint,16,opt,name=down,proto3" json:"down,omitempty"`
+	// retired are the addresses of a down peer's tasks that should no longer run. They are not in attachments.
+	Retired       []string `protobuf:"bytes,17,rep,name=retired,proto3" json:"retired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2300,6 +2308,27 @@ func (x *Peer) GetNatAddr() string {
 		return x.NatAddr
 	}
 	return ""
+}
+
+func (x *Peer) GetStaleSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StaleSince
+	}
+	return nil
+}
+
+func (x *Peer) GetDown() bool {
+	if x != nil {
+		return x.Down
+	}
+	return false
+}
+
+func (x *Peer) GetRetired() []string {
+	if x != nil {
+		return x.Retired
+	}
+	return nil
 }
 
 // MeshPort is one published port with the tasks that serve it.
@@ -2575,8 +2604,10 @@ type MeshService struct {
 	TaskPolicies []*MeshTaskPolicy `protobuf:"bytes,30,rep,name=task_policies,json=taskPolicies,proto3" json:"task_policies,omitempty"`
 	// traffic_distribution is as in MeshPort. It applies to the virtual IPs, and not to DNS records.
 	TrafficDistribution v1.TrafficDistribution `protobuf:"varint,31,opt,name=traffic_distribution,json=trafficDistribution,proto3,enum=cluster.v1.TrafficDistribution" json:"traffic_distribution,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// allocated_at is when the newest address in virtual or former was allocated.
+	AllocatedAt   *timestamppb.Timestamp `protobuf:"bytes,32,opt,name=allocated_at,json=allocatedAt,proto3" json:"allocated_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MeshService) Reset() {
@@ -2754,6 +2785,13 @@ func (x *MeshService) GetTrafficDistribution() v1.TrafficDistribution {
 		return x.TrafficDistribution
 	}
 	return v1.TrafficDistribution(0)
+}
+
+func (x *MeshService) GetAllocatedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.AllocatedAt
+	}
+	return nil
 }
 
 // MeshTaskPolicy is the network policy of the listed tasks. If they are not isolated, every client may connect.
@@ -3874,7 +3912,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x06source\x18\x04 \x01(\v2\x18.dispatch.v1.ImageSourceR\x06source\"j\n" +
 	"\x0eTaskAssignment\x12$\n" +
 	"\x04task\x18\x01 \x01(\v2\x10.cluster.v1.TaskR\x04task\x122\n" +
-	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xdd\x03\n" +
+	"\asources\x18\x02 \x03(\v2\x18.dispatch.v1.ImageSourceR\asources\"\xc8\x04\n" +
 	"\x04Peer\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\rR\x05index\x12\x1b\n" +
@@ -3891,7 +3929,11 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x06blocks\x18\v \x03(\tR\x06blocks\x12C\n" +
 	"\x11attachments_patch\x18\f \x01(\v2\x16.dispatch.v1.ListPatchR\x10attachmentsPatch\x12'\n" +
 	"\x0freflects_probes\x18\r \x01(\bR\x0ereflectsProbes\x12\x19\n" +
-	"\bnat_addr\x18\x0e \x01(\tR\anatAddr\"\xb0\x03\n" +
+	"\bnat_addr\x18\x0e \x01(\tR\anatAddr\x12;\n" +
+	"\vstale_since\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"staleSince\x12\x12\n" +
+	"\x04down\x18\x10 \x01(\bR\x04down\x12\x18\n" +
+	"\aretired\x18\x11 \x03(\tR\aretired\"\xb0\x03\n" +
 	"\bMeshPort\x125\n" +
 	"\bprotocol\x18\x01 \x01(\x0e2\x19.cluster.v1.Port.ProtocolR\bprotocol\x12\x1c\n" +
 	"\tpublished\x18\x02 \x01(\rR\tpublished\x127\n" +
@@ -3914,7 +3956,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
 	"service_id\x18\x06 \x01(\tR\tserviceId\x12!\n" +
 	"\fspec_version\x18\a \x01(\x04R\vspecVersion\x12\x12\n" +
-	"\x04zone\x18\b \x01(\tR\x04zone\"\x89\a\n" +
+	"\x04zone\x18\b \x01(\tR\x04zone\"\xc8\a\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -3939,7 +3981,8 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\runready_patch\x18\x12 \x01(\v2\x16.dispatch.v1.ListPatchR\funreadyPatch\x12;\n" +
 	"\rcallers_patch\x18\x13 \x01(\v2\x16.dispatch.v1.ListPatchR\fcallersPatch\x12@\n" +
 	"\rtask_policies\x18\x1e \x03(\v2\x1b.dispatch.v1.MeshTaskPolicyR\ftaskPolicies\x12R\n" +
-	"\x14traffic_distribution\x18\x1f \x01(\x0e2\x1f.cluster.v1.TrafficDistributionR\x13trafficDistribution\"z\n" +
+	"\x14traffic_distribution\x18\x1f \x01(\x0e2\x1f.cluster.v1.TrafficDistributionR\x13trafficDistribution\x12=\n" +
+	"\fallocated_at\x18  \x01(\v2\x1a.google.protobuf.TimestampR\vallocatedAt\"z\n" +
 	"\x0eMeshTaskPolicy\x12\x19\n" +
 	"\btask_ids\x18\x01 \x03(\tR\ataskIds\x12\x1a\n" +
 	"\bisolated\x18\x02 \x01(\bR\bisolated\x121\n" +
@@ -4108,10 +4151,10 @@ var (
 		v1.ContainerSpec_Pull(0),       // 54: cluster.v1.ContainerSpec.Pull
 		(*v1.Task)(nil),                // 55: cluster.v1.Task
 		(*v1.Attachment)(nil),          // 56: cluster.v1.Attachment
-		v1.Port_Protocol(0),            // 57: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 58: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 59: cluster.v1.NodeEndpoint
-		(*timestamppb.Timestamp)(nil),  // 60: google.protobuf.Timestamp
+		(*timestamppb.Timestamp)(nil),  // 57: google.protobuf.Timestamp
+		v1.Port_Protocol(0),            // 58: cluster.v1.Port.Protocol
+		(*v1.Volume)(nil),              // 59: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 60: cluster.v1.NodeEndpoint
 		(*v11.LogOptions)(nil),         // 61: logs.v1.LogOptions
 	}
 )
@@ -4169,47 +4212,49 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	42, // 49: dispatch.v1.TaskAssignment.sources:type_name -> dispatch.v1.ImageSource
 	56, // 50: dispatch.v1.Peer.attachments:type_name -> cluster.v1.Attachment
 	21, // 51: dispatch.v1.Peer.attachments_patch:type_name -> dispatch.v1.ListPatch
-	57, // 52: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
-	32, // 53: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
-	21, // 54: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
-	53, // 55: dispatch.v1.MeshPort.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
-	38, // 56: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	39, // 57: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	37, // 58: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	38, // 59: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	35, // 60: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
-	21, // 61: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
-	21, // 62: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
-	21, // 63: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
-	34, // 64: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
-	53, // 65: dispatch.v1.MeshService.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
-	37, // 66: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
-	36, // 67: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	57, // 68: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	57, // 69: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	57, // 70: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	46, // 71: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	40, // 72: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	50, // 73: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	50, // 74: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	58, // 75: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	59, // 76: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	60, // 77: dispatch.v1.Settings.rehearsal_started_at:type_name -> google.protobuf.Timestamp
-	50, // 78: dispatch.v1.Settings.dns_linger:type_name -> google.protobuf.Duration
-	61, // 79: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 80: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 81: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 82: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 83: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 84: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 85: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 86: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 87: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	84, // [84:88] is the sub-list for method output_type
-	80, // [80:84] is the sub-list for method input_type
-	80, // [80:80] is the sub-list for extension type_name
-	80, // [80:80] is the sub-list for extension extendee
-	0,  // [0:80] is the sub-list for field type_name
+	57, // 52: dispatch.v1.Peer.stale_since:type_name -> google.protobuf.Timestamp
+	58, // 53: dispatch.v1.MeshPort.protocol:type_name -> cluster.v1.Port.Protocol
+	32, // 54: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
+	21, // 55: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	53, // 56: dispatch.v1.MeshPort.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
+	38, // 57: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	39, // 58: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	37, // 59: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	38, // 60: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	35, // 61: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	21, // 62: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	21, // 63: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
+	21, // 64: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
+	34, // 65: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
+	53, // 66: dispatch.v1.MeshService.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
+	57, // 67: dispatch.v1.MeshService.allocated_at:type_name -> google.protobuf.Timestamp
+	37, // 68: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
+	36, // 69: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	58, // 70: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	58, // 71: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	58, // 72: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	46, // 73: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	40, // 74: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	50, // 75: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	50, // 76: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	59, // 77: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	60, // 78: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	57, // 79: dispatch.v1.Settings.rehearsal_started_at:type_name -> google.protobuf.Timestamp
+	50, // 80: dispatch.v1.Settings.dns_linger:type_name -> google.protobuf.Duration
+	61, // 81: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 82: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 83: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 84: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 85: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 86: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 87: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 88: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 89: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	86, // [86:90] is the sub-list for method output_type
+	82, // [82:86] is the sub-list for method input_type
+	82, // [82:82] is the sub-list for extension type_name
+	82, // [82:82] is the sub-list for extension extendee
+	0,  // [0:82] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }

@@ -39,7 +39,7 @@ func balancerEntries(v View, id string) []*dispatchpb.MeshService {
 	in, _ := v.NetworkByName(b.GetSpec().GetNetwork())
 	s := &dispatchpb.MeshService{
 		ServiceId: id, NetworkId: in.GetId(), Name: kubename.Host(b.GetSpec().GetStack(), b.GetSpec().GetName()),
-		Virtual:  b.GetVirtual().GetAddresses(),
+		Virtual: b.GetVirtual().GetAddresses(), AllocatedAt: b.GetVirtual().GetAllocatedAt(),
 		Balancer: &dispatchpb.MeshBalancer{Sticky: b.GetSpec().GetSticky(), ExternalName: b.GetSpec().GetExternalName()},
 	}
 	for _, p := range b.GetPorts() {

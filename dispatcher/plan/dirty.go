@@ -101,6 +101,9 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 			d.settings = true
 		}
 	}
+	if d.settings && keepsStaleNodes(before) != keepsStaleNodes(now) {
+		d.markStaleNodes(now)
+	}
 	delete(d.nodes, "") // tasks that are not assigned yet
 	d.markOwners()
 	d.markSelecting(before, now)
@@ -132,6 +135,9 @@ func (d *dirtySet) task(ref state.Ref, p *Plan, now View, eitherInMesh func(b, t
 	}
 	if b.GetMetadata().GetVersion() != t.GetMetadata().GetVersion() {
 		d.clients[ref.Owner] = struct{}{}
+	}
+	if n, _ := now.Node(either.GetNodeId()); isRetired(b, n) != isRetired(t, n) {
+		d.peers[either.GetNodeId()] = struct{}{}
 	}
 	if !movesAddresses(b, t) {
 		return
@@ -233,7 +239,7 @@ func (d *dirtySet) node(id string, p *Plan, now View) {
 	if b.GetRole() != n.GetRole() || b.GetRaftAddr() != n.GetRaftAddr() || b.GetIndex() != n.GetIndex() {
 		d.settings = true
 	}
-	if !slices.Equal(b.GetEndpoints(), n.GetEndpoints()) || len(n.GetEndpoints()) > 0 && lifecycle.Down(b) != lifecycle.Down(n) {
+	if !slices.Equal(b.GetEndpoints(), n.GetEndpoints()) || len(n.GetEndpoints()) > 0 && changesPresence(b, n) {
 		d.services[id] = struct{}{}
 	}
 	if changesEndpoints(b, n) {
@@ -248,12 +254,30 @@ func (d *dirtySet) node(id string, p *Plan, now View) {
 	}
 }
 
+// markStaleNodes marks the parts of the plan that depend on keepsStaleNodes.
+func (d *dirtySet) markStaleNodes(v View) {
+	for n := range v.Nodes() {
+		if lifecycle.Connected(n) {
+			continue
+		}
+		d.peers[n.GetId()], d.services[n.GetId()] = struct{}{}, struct{}{}
+		for t := range v.TasksOn(n.GetId()) {
+			d.services[t.GetServiceId()] = struct{}{}
+		}
+	}
+}
+
 // changesEndpoints reports whether a node's change from b to n affects its tasks' endpoints. A task's hostname may
 // include the node's hostname or address.
 func changesEndpoints(b, n *clusterpb.Node) bool {
 	was, is := b.GetDescription(), n.GetDescription()
-	return (b == nil) != (n == nil) || lifecycle.Down(b) != lifecycle.Down(n) || kubepod.HostIP(b) != kubepod.HostIP(n) ||
+	return (b == nil) != (n == nil) || changesPresence(b, n) || kubepod.HostIP(b) != kubepod.HostIP(n) ||
 		locality.Zone(b) != locality.Zone(n) || was.GetHostname() != is.GetHostname() || was.GetDataAddr() != is.GetDataAddr()
+}
+
+// changesPresence reports whether a node's change from b to n may add it to the mesh, or remove it.
+func changesPresence(b, n *clusterpb.Node) bool {
+	return lifecycle.Down(b) != lifecycle.Down(n) || b.GetDescription().GetHandlesStalePeers() != n.GetDescription().GetHandlesStalePeers()
 }
 
 func sameImages(a, b []*clusterpb.NodeImage) bool {

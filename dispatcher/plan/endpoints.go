@@ -6,7 +6,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/id"
-	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -14,8 +13,8 @@ import (
 // different nodes may have the same name, so container names are published as aliases, which do not have to be unique.
 // The name of a real service takes precedence over an alias.
 func containersOn(v View, nodeID string) (list []*dispatchpb.MeshService) {
-	node, ok := v.Node(nodeID)
-	if !ok || lifecycle.Down(node) {
+	node, _ := v.Node(nodeID)
+	if len(node.GetEndpoints()) == 0 || !isInMesh(v, node) {
 		return nil
 	}
 	for _, e := range node.GetEndpoints() {
@@ -37,7 +36,7 @@ func containersOn(v View, nodeID string) (list []*dispatchpb.MeshService) {
 // withoutNames returns copies of endpoints without their DNS names, for the settings of the endpoints' own node.
 func withoutNames(endpoints []*clusterpb.NodeEndpoint) (list []*clusterpb.NodeEndpoint) {
 	for _, e := range endpoints {
-		list = append(list, &clusterpb.NodeEndpoint{Id: e.GetId(), NetworkId: e.GetNetworkId(), Addresses: e.GetAddresses()})
+		list = append(list, &clusterpb.NodeEndpoint{Id: e.GetId(), NetworkId: e.GetNetworkId(), Addresses: e.GetAddresses(), AllocatedAt: e.GetAllocatedAt()})
 	}
 	return list
 }

@@ -107,7 +107,7 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 func (b hostsBuilder) withEndpoints(r *clusterpb.HostRoute) *dispatchpb.MeshRoute {
 	to := backend{r.GetOwnerId(), r.GetRoute().GetPort()}
 	if _, known := b.endpoints[to]; !known {
-		b.endpoints[to] = RouteEndpoints(b.st, r)
+		b.endpoints[to] = routeEndpoints(b.st, r)
 	}
 	svc, _ := b.st.Service(r.GetOwnerId())
 	now := &dispatchpb.MeshRoute{Route: r.GetRoute(), ServiceId: r.GetOwnerId(), Name: r.GetOwnerName(), Endpoints: b.endpoints[to], OnDemand: autoscale.OnDemand(svc)}
@@ -139,8 +139,13 @@ func (b hostsBuilder) certificate(h *clusterpb.Host) []byte {
 }
 
 // RouteEndpoints returns the tasks that receive the requests of a route, ordered by ID. These are the same tasks that
-// would serve a published port of the route's service or balancer.
+// would serve a published port of the route's service or balancer. Tasks on down nodes are omitted, because the managers
+// cannot determine whether those still respond.
 func RouteEndpoints(st *state.State, r *clusterpb.HostRoute) []*dispatchpb.MeshEndpoint {
+	return onLiveNodes(st, routeEndpoints(st, r))
+}
+
+func routeEndpoints(st *state.State, r *clusterpb.HostRoute) []*dispatchpb.MeshEndpoint {
 	if r.GetOwnerId() == dashroute.Owner {
 		return dashboardEndpoints(st, r.GetRoute().GetPort())
 	}

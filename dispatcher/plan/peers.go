@@ -35,10 +35,10 @@ func samePeer(a, b *dispatchpb.Peer) bool {
 }
 
 // peerOf returns the node as its peers should see it. It returns nil if the node is not part of the
-// overlay: it is down, removed, or has not reported its address.
+// overlay: it is removed, has not reported its address, or is down in a cluster with older nodes.
 func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
-	n, ok := v.Node(id)
-	if !ok || lifecycle.Down(n) || n.GetDescription().GetDataAddr() == "" {
+	n, _ := v.Node(id)
+	if !isInMesh(v, n) || n.GetDescription().GetDataAddr() == "" {
 		return nil
 	}
 	p := &dispatchpb.Peer{
@@ -59,7 +59,10 @@ func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
 	}
 	// A task stays listed when its service's last route is removed. Otherwise nodes would drop the task's open
 	// connections.
-	p.Attachments = attachmentsOn(v, n, func(t *clusterpb.Task) bool { return b.covers(p, t) && !isExposed(v, t) && !isListed(m.peers[id], t) })
+	p.Attachments = attachmentsOn(v, n, func(t *clusterpb.Task) bool {
+		return isRetired(t, n) || b.covers(p, t) && !isExposed(v, t) && !isListed(m.peers[id], t)
+	})
+	markStale(v, n, p)
 	return p
 }
 

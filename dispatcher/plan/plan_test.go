@@ -16,6 +16,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/port"
@@ -353,9 +354,9 @@ func TestDiffsAddUp(t *testing.T) {
 	nodeStates := []clusterpb.NodeStatus_State{clusterpb.NodeStatus_STATE_READY, clusterpb.NodeStatus_STATE_DOWN, clusterpb.NodeStatus_STATE_DISCONNECTED}
 
 	rapid.Check(t, func(rt *rapid.T) {
-		w := newWorld(t)
+		w := newWorld(t, state.RaiseFormat(format.Newest, nil))
 		for _, n := range nodes {
-			w.apply(addNode(n)...)
+			w.apply(addNode(n)[0], currentNodeIs(n, nodeReady))
 		}
 		w.apply(addNetwork("x1", "10.1.0.0/16"), addNetwork("x2", "10.2.0.0/16"))
 		tasks, addrs := 0, 0
@@ -392,6 +393,9 @@ func TestDiffsAddUp(t *testing.T) {
 			},
 			"delete task": func(rt *rapid.T) { w.try(state.DeleteTask(task(rt))) },
 			"node state":  func(rt *rapid.T) { w.try(nodeIs(node(rt), rapid.SampledFrom(nodeStates).Draw(rt, "state"))) },
+			"state of a current node": func(rt *rapid.T) {
+				w.try(currentNodeIs(node(rt), rapid.SampledFrom(nodeStates).Draw(rt, "state")))
+			},
 			"remove node": func(rt *rapid.T) { w.try(state.DeleteNode(node(rt), nil)) },
 			"add node":    func(rt *rapid.T) { w.try(addNode(node(rt))...) },
 			"send":        func(rt *rapid.T) { w.send(node(rt)) },

@@ -81,6 +81,7 @@ func servicesOf(v View, id string) []*dispatchpb.MeshService {
 	addUnready(v, svc, found)
 	for _, a := range svc.GetVirtual() {
 		s := in(a.GetNetworkId(), func() []string { return nil })
+		s.AllocatedAt = later(s.GetAllocatedAt(), a.GetAllocatedAt())
 		if spec.VirtualIn(svc, a.GetNetworkId()) == a {
 			s.Virtual = a.GetAddresses()
 		} else {

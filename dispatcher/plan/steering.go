@@ -23,10 +23,15 @@ const (
 	withdrawn
 	// silent tasks do not listen. If all tasks are, the first to listen must not have to wait for its node's report.
 	silent
+	// suspected tasks were serving when their node was marked down. Each node decides whether they still respond.
+	suspected
 )
 
 // steering ranks the tasks of one service.
 type steering struct {
+	view View
+	// keepsStale is the result of keepsStaleNodes.
+	keepsStale func() bool
 	// svc is nil if the service was removed and its tasks are stopping.
 	svc         *clusterpb.Service
 	isWithdrawn func(*clusterpb.Task) bool
@@ -35,12 +40,13 @@ type steering struct {
 }
 
 func newSteering(v View, svc *clusterpb.Service) *steering {
-	s := &steering{svc: svc, isWithdrawn: suspects(svc)}
+	s := &steering{view: v, svc: svc, isWithdrawn: suspects(svc)}
+	s.keepsStale = sync.OnceValue(func() bool { return keepsStaleNodes(v) })
 	if s.isWithdrawn == nil || !canSpare(v, svc, s.isWithdrawn) {
 		s.isWithdrawn = func(*clusterpb.Task) bool { return false }
 	}
 	s.best = sync.OnceValue(func() rank {
-		best := silent
+		best := suspected
 		for t := range v.TasksOf(svc.GetId()) {
 			if n, _ := v.Node(t.GetNodeId()); s.isEligible(t, n) {
 				best = min(best, s.overall(t))
@@ -53,7 +59,13 @@ func newSteering(v View, svc *clusterpb.Service) *steering {
 
 // isEligible reports whether a task on node n is ready for new connections, whatever its rank.
 func (s *steering) isEligible(t *clusterpb.Task, n *clusterpb.Node) bool {
-	return lifecycle.TakesConnections(t, n) && !rollout.IsOnTrial(s.svc, t)
+	return (lifecycle.TakesConnections(t, n) || s.mayStillServe(t, n)) && !rollout.IsOnTrial(s.svc, t)
+}
+
+// mayStillServe reports whether a task took connections until its node n was marked down, and should go on doing so.
+func (s *steering) mayStillServe(t *clusterpb.Task, n *clusterpb.Node) bool {
+	isHealthy := t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
+	return lifecycle.Down(n) && lifecycle.Serving(t) && isHealthy && n.GetDescription().GetHandlesStalePeers() && s.keepsStale()
 }
 
 // servesName reports whether a task on node n gets the connections to a VIP or a DNS name, which lead to all its ports.
@@ -76,7 +88,9 @@ func (s *steering) onPort(t *clusterpb.Task, target uint32, isTCP bool) rank {
 }
 
 func (s *steering) rankOf(t *clusterpb.Task, isSilent bool) rank {
-	switch {
+	switch n, _ := s.view.Node(t.GetNodeId()); {
+	case lifecycle.Down(n):
+		return suspected
 	case isSilent && (listening.IsChecked(s.svc.GetSpec()) || listening.Stopped(t)):
 		return silent
 	case s.isWithdrawn(t):

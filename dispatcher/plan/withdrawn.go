@@ -21,7 +21,7 @@ func isNeeded(st *state.State, nodeID string) bool {
 	onlyHere, onlyElsewhere := make(map[string]bool), make(map[string]bool)
 	for h := range st.Hosts() {
 		for _, r := range h.GetRoutes() {
-			switch tasks := routeTargets(st, r); {
+			switch tasks := onLiveNodes(st, routeTargets(st, r)); {
 			case len(tasks) == 0:
 			case !slices.ContainsFunc(tasks, isElsewhere):
 				onlyHere[r.GetOwnerId()] = true

@@ -125,7 +125,7 @@ func (c *Cluster) createNetworks() {
 		app = append(app, "--subnet", "10.251.0.0/27")
 	}
 	if c.layout.Encrypted || c.layout.SmallSubnets {
-		c.manager.MustMuster("network", "rm", "ingress")
+		c.manager.MustMuster("network", "rm", "--force", "ingress")
 		c.manager.MustMuster(append(ingress, "ingress")...)
 	}
 	c.manager.MustMuster(append(app, network)...)

@@ -14,5 +14,6 @@
 //   - "successor first": The single replica stops only after its successor has served.
 //   - "no traffic to a dead node": After a power loss, only requests of the first seconds hang.
 //
-// After each row, every service must return to its number of replicas.
+// After each row, every service must return to its number of replicas. Without a [Change], the other nodes must still
+// run the tasks that they ran before.
 package suspicion

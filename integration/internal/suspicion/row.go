@@ -58,6 +58,7 @@ func (c *Cluster) Run(t *testing.T, row Row) {
 		victim: c.victim.Name, singleTask: c.Running(c.manager, single)[0].ID, effect: row.Fault.effect, mixed: c.layout.Mix != "",
 		changing: row.Change.services, before: slices.Clone(c.services),
 	}
+	onPeers := c.tasksOnPeers()
 	stop := startClients(clients)
 	defer func() { // also reports the requests of a row that does not settle
 		rec.samples, rec.after = stop(), c.services
@@ -83,6 +84,27 @@ func (c *Cluster) Run(t *testing.T, row Row) {
 	c.awaitSettled(t)
 	rec.settled = time.Now()
 	time.Sleep(finalCheck)
+
+	if row.Change.apply == nil && !rec.mixed {
+		remaining := c.tasksOnPeers()
+		for _, task := range onPeers {
+			if !slices.Contains(remaining, task) {
+				t.Errorf("%s was replaced, although its node had no fault", task)
+			}
+		}
+	}
+}
+
+// tasksOnPeers describes the running tasks of all nodes except the victim.
+func (c *Cluster) tasksOnPeers() (all []string) {
+	for _, s := range c.services {
+		for _, task := range c.Running(c.manager, s.name) {
+			if task.Node != c.victim.Name {
+				all = append(all, fmt.Sprintf("task %s (%s) on %s", task.Name, task.ID, task.Node))
+			}
+		}
+	}
+	return all
 }
 
 // CheckRemoval removes the victim while a fault keeps it down. From 2 s later, no request may pass between the victim

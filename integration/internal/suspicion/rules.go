@@ -196,7 +196,7 @@ func (j judge) checkFailure(s sample) rule {
 	switch {
 	case callerMayBeGone:
 		return notPromised
-	case !exists(j.after):
+	case !exists(j.after) && s.start.Add(s.took).After(j.changeStarted):
 		return j.checkRemoved(s)
 	case j.isFinal(s), afterLimit && !tasksMayStop:
 		return afterRepair

@@ -2,6 +2,7 @@ package suspicion
 
 import (
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"testing"
@@ -47,7 +48,7 @@ var (
 	ReuseAddresses = Change{name: "reused-addresses", apply: reuseAddresses, created: []service{newcomerService}}
 )
 
-var newcomerService = service{name: newcomer, replicas: 4, port: 8084, version: oldVersion}
+var newcomerService = service{name: newcomer, replicas: 8, port: 8084, version: oldVersion}
 
 func crash(t *testing.T, c *Cluster) {
 	t.Helper()
@@ -70,16 +71,29 @@ func reuseAddresses(t *testing.T, c *Cluster) {
 		nodes.Eventually(t, "the previous tasks to stop", fleet.Converge, func() error { return c.checkProcesses(newcomer, 0) })
 		c.create(newcomerService)
 		time.Sleep(3 * time.Second) // the tasks start, and the clients send requests through the victim
-		reused := slices.DeleteFunc(c.addresses(newcomer), func(a string) bool { return !slices.Contains(freed, a) })
-		if len(reused) > 0 || time.Now().After(deadline) {
-			t.Logf("%s has these addresses of %s: %v", newcomer, elsewhere, reused)
+		reused := slices.DeleteFunc(c.addresses(newcomer), func(a address) bool { return !slices.Contains(freed, a) })
+		if countSubnets(reused) == countSubnets(freed) || time.Now().After(deadline) {
+			t.Logf("%s had the addresses %v, and %s has reused %v", elsewhere, freed, newcomer, reused)
 			return
 		}
 	}
 }
 
-// addresses returns the addresses of a service's tasks, each with its node.
-func (c *Cluster) addresses(name string) (all []string) {
+// address is a task's address on its node.
+type address struct{ node, ip, subnet string }
+
+func (a address) String() string { return a.ip + " on " + a.node }
+
+func countSubnets(addrs []address) int {
+	subnets := make(map[string]bool)
+	for _, a := range addrs {
+		subnets[a.subnet] = true
+	}
+	return len(subnets)
+}
+
+// addresses returns the addresses that a service's tasks have in the small subnets.
+func (c *Cluster) addresses(name string) (all []address) {
 	for node, pids := range c.processes(name) {
 		for _, pid := range pids {
 			var addrs []net.Addr
@@ -88,8 +102,11 @@ func (c *Cluster) addresses(name string) (all []string) {
 				return err
 			})
 			for _, a := range addrs {
-				if ip := a.(*net.IPNet).IP; ip.IsGlobalUnicast() {
-					all = append(all, ip.String()+" on "+node)
+				ip := netip.MustParsePrefix(a.String()).Addr()
+				for _, subnet := range []string{smallIngressSubnet, smallAppSubnet} {
+					if netip.MustParsePrefix(subnet).Contains(ip) {
+						all = append(all, address{node, ip.String(), subnet})
+					}
 				}
 			}
 		}

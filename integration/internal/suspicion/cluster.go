@@ -93,6 +93,9 @@ type Cluster struct {
 // network connects the caller with the services.
 const network = "app"
 
+// The subnets of [Layout.SmallSubnets].
+const smallIngressSubnet, smallAppSubnet = "10.250.0.0/27", "10.251.0.0/27"
+
 // Start creates a cluster. The first row creates its services.
 func Start(t *testing.T, l Layout) *Cluster {
 	t.Helper()
@@ -110,22 +113,27 @@ func Start(t *testing.T, l Layout) *Cluster {
 		rack.Install(releases.Binary(t, oldRelease), c.peers()...)
 	}
 	fleet.Make(rack, t, l.Managers)
-	c.createNetworks()
+	c.createNetworks(t)
 	story.LoadSlowServer(t, c.Fleet)
 	return c
 }
 
-func (c *Cluster) createNetworks() {
+func (c *Cluster) createNetworks(t *testing.T) {
+	t.Helper()
 	ingress, app := []string{"network", "create", "--ingress"}, []string{"network", "create"}
 	if c.layout.Encrypted {
 		ingress = append(ingress, "--opt", "encrypted")
 	}
 	if c.layout.SmallSubnets {
-		ingress = append(ingress, "--subnet", "10.250.0.0/27")
-		app = append(app, "--subnet", "10.251.0.0/27")
+		ingress = append(ingress, "--subnet", smallIngressSubnet)
+		app = append(app, "--subnet", smallAppSubnet)
 	}
 	if c.layout.Encrypted || c.layout.SmallSubnets {
-		c.manager.MustMuster("network", "rm", "--force", "ingress")
+		remove := c.manager.MusterCommand(t.Context(), "network", "rm", "ingress")
+		remove.Stdin = strings.NewReader("y\n")
+		if out, err := remove.CombinedOutput(); err != nil {
+			t.Fatalf("remove the ingress network: %v: %s", err, out)
+		}
 		c.manager.MustMuster(append(ingress, "ingress")...)
 	}
 	c.manager.MustMuster(append(app, network)...)

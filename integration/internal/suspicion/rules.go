@@ -134,6 +134,10 @@ func (j judge) check(s sample) (verdict rule, failure string) {
 	switch {
 	case s.entry == viaLoopback:
 		return j.checkSingleReplica(s), "stopped"
+	case s.entry == viaVIP && j.isRemoved(s):
+		return "", "" // the address may be unused, or belong to another service
+	case s.outcome != served && s.outcome != hung && s.took > responseLimit:
+		return j.checkFailure(s), "slow, " + string(s.outcome)
 	case s.outcome != served:
 		return j.checkFailure(s), string(s.outcome)
 	case s.by.service != s.service:
@@ -185,22 +189,19 @@ func (j judge) isOutdated(s sample) bool {
 
 // checkFailure checks a request that failed.
 func (j judge) checkFailure(s sample) rule {
-	exists := func(in []service) bool {
-		return s.entry == viaHealth || slices.ContainsFunc(in, func(o service) bool { return o.name == s.service })
-	}
 	fromTask := s.entry == viaName || s.entry == viaVIP
 	tasksMayStop := j.effect == powerLost || j.mixed
-	// The old release stops the caller too, and a request without its task has no result.
+	// A power loss ends the calling task, and the old release may stop it.
 	callerMayBeGone := fromTask && tasksMayStop
 	afterLimit := s.start.After(j.repaired.Add(repairLimit))
 	switch {
 	case callerMayBeGone:
 		return notPromised
-	case !exists(j.after) && s.start.Add(s.took).After(j.changeStarted):
+	case j.isRemoved(s):
 		return j.checkRemoved(s)
 	case j.isFinal(s), afterLimit && !tasksMayStop:
 		return afterRepair
-	case afterLimit, !exists(j.before):
+	case afterLimit, !s.isFor(j.before):
 		return notPromised
 	case s.start.After(j.repaired):
 		return beforeLimit
@@ -211,11 +212,21 @@ func (j judge) checkFailure(s sample) rule {
 	}
 }
 
+// isFor reports whether the request is for the health URL or for one of the services.
+func (s sample) isFor(services []service) bool {
+	return s.entry == viaHealth || slices.ContainsFunc(services, func(o service) bool { return o.name == s.service })
+}
+
+// isRemoved reports whether the request's service was removed before the request ended.
+func (j judge) isRemoved(s sample) bool {
+	return !s.isFor(j.after) && s.start.Add(s.took).After(j.changeStarted)
+}
+
 // checkRemoved checks a failed request to a service that the row removes.
 func (j judge) checkRemoved(s sample) rule {
 	isRejected := slices.Contains([]outcome{refused, unresolved, notFound, unavailable}, s.outcome) && s.took <= responseLimit
-	// A VIP without a service is an unused address.
-	if isRejected || s.entry == viaVIP || s.node == j.victim && (j.mixed || !j.isVictimReachable()) {
+	isExemptVictim := s.node == j.victim && (j.mixed || !j.isVictimReachable())
+	if isRejected || isExemptVictim {
 		return notPromised
 	}
 	if s.start.Before(j.changeStarted.Add(changeLimit)) {

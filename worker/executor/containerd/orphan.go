@@ -224,7 +224,8 @@ func killShims(taskID, namespace, runDir string) error {
 	return nil
 }
 
-// isShim reports whether a process with these arguments is a task's shim.
+// isShim reports whether a process with these arguments is a task's shim. The binary's "delete" command is not:
+// containerd runs it after a shim has died, and keeps the container's bundle mounted if it fails.
 func isShim(args []string, taskID, namespace, runDir string) bool {
 	value := func(flag string) string {
 		i := slices.Index(args, flag)
@@ -233,7 +234,7 @@ func isShim(args []string, taskID, namespace, runDir string) bool {
 		}
 		return args[i+1]
 	}
-	return filepath.Base(args[0]) == "containerd-shim-runc-v2" && value("-id") == taskID &&
+	return filepath.Base(args[0]) == "containerd-shim-runc-v2" && !slices.Contains(args, "delete") && value("-id") == taskID &&
 		value("-namespace") == namespace && strings.HasPrefix(value("-address"), runDir+"/")
 }
 

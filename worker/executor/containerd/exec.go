@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -28,8 +29,16 @@ const maxOutput = 4096
 
 // Exec implements executor.Prober. If ctx is done first, the process is killed. If the process is
 // still starting at that point, Exec waits briefly, and the process is killed as soon as it has
-// started.
+// started. A timeout while containerd does not respond is an Unavailable error, because it shows nothing about the task.
 func (x *Executor) Exec(ctx context.Context, taskID string, argv []string) (int32, string, error) {
+	code, output, err := x.execCheck(ctx, taskID, argv)
+	if timedOut := err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded); timedOut && !x.isResponding(ctx) {
+		return -1, "", fmt.Errorf("containerd is not responding: %w", errdefs.ErrUnavailable)
+	}
+	return code, output, err
+}
+
+func (x *Executor) execCheck(ctx context.Context, taskID string, argv []string) (int32, string, error) {
 	execstart.Begin(ctx)
 	defer execstart.End(ctx)
 	ctx = x.inNamespace(ctx)

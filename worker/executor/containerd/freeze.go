@@ -35,9 +35,15 @@ func Freezable(x *Executor) freeze.Runtime { return freezable{x} }
 
 type freezable struct{ x *Executor }
 
-// Containers implements freeze.Runtime.
-func (f freezable) Containers(ctx context.Context, workloadID string) (list []freeze.Container, err error) {
-	ctx = f.x.inNamespace(ctx)
+// Containers implements freeze.Runtime. A workload without a process needs no response from containerd, so its volumes can
+// still be captured for a failover.
+func (f freezable) Containers(ctx context.Context, workloadID string) ([]freeze.Container, error) {
+	return withFallback(f.x.inNamespace(ctx),
+		func(ctx context.Context) ([]freeze.Container, error) { return f.list(ctx, workloadID) },
+		onceTrue[[]freeze.Container](func() bool { return f.x.hasNoProcess(workloadID) }, nil))
+}
+
+func (f freezable) list(ctx context.Context, workloadID string) (list []freeze.Container, err error) {
 	records, err := f.x.containers().List(ctx, fmt.Sprintf("id~=%q", "^"+regexp.QuoteMeta(workloadID)+"([.]|$)"))
 	if err != nil {
 		return nil, fmt.Errorf("list containers: %w", toErrdefs(err))

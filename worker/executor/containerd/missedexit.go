@@ -56,7 +56,11 @@ func (x *Executor) recordExit(ctx context.Context, id string) error {
 	if state.GetStatus() != taskpb.Status_STOPPED {
 		return x.deleteExitRecord(id) // an earlier release may have started the container again, and kept the record
 	}
-	record, err := json.Marshal(Exit{Exit: x.classifyExit(id, state.GetExitStatus()), At: state.GetExitedAt().AsTime()})
+	return x.writeExitRecord(id, Exit{Exit: x.classifyExit(id, state.GetExitStatus()), At: state.GetExitedAt().AsTime()})
+}
+
+func (x *Executor) writeExitRecord(id string, exit Exit) error {
+	record, err := json.Marshal(exit)
 	if err != nil {
 		return err
 	}
@@ -79,7 +83,7 @@ func (x *Executor) shimState(ctx context.Context, id string) (*shimpb.StateRespo
 	return shimpb.NewTTRPCTaskClient(client).State(ctx, &shimpb.StateRequest{ID: id})
 }
 
-// recordedExit returns the exit that recordExits has stored for a container. The record does not apply while the
+// recordedExit returns the exit that is stored for a container. The record does not apply while the
 // container's cgroup has a main process.
 func (x *Executor) recordedExit(id string) (exit Exit, found bool) {
 	record, err := os.ReadFile(x.exitRecord(id))

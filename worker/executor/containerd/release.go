@@ -116,7 +116,7 @@ func (x *Executor) deleteProcess(ctx context.Context, taskID string) error {
 		}
 		wait, cancel := context.WithTimeout(ctx, killTimeout)
 		defer cancel()
-		if _, err := x.Wait(wait, taskID); err != nil && !errdefs.IsNotFound(err) {
+		if _, err := x.waitWithContainerd(wait, taskID); err != nil && !errdefs.IsNotFound(err) {
 			return fmt.Errorf("wait for the process to exit: %w", err)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -55,6 +56,13 @@ func (x *Executor) Rebooted(ctx context.Context, ids []string) (bool, error) {
 	if exists(x.bootMarker(pod.TaskID(ids[0]))) {
 		return false, nil
 	}
+	return withFallback(ctx,
+		func(ctx context.Context) (bool, error) { return x.lacksProcesses(ctx, ids) },
+		onceTrue(func() bool { return !slices.ContainsFunc(ids, x.hasCgroup) }, true))
+}
+
+// lacksProcesses reports whether none of a task's containers has a process. Otherwise it restores the boot marker.
+func (x *Executor) lacksProcesses(ctx context.Context, ids []string) (bool, error) {
 	for _, id := range ids {
 		_, err := x.mayBeRunning(x.inNamespace(ctx), id)
 		if err == nil || x.orphanPid(id) != 0 {

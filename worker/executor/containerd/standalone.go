@@ -233,13 +233,10 @@ func (s *Standalone) Run(ctx context.Context, id string) (pid uint32, err error)
 	return status.GetPid(), err
 }
 
-// Wait is like [Executor.Wait], but also reports the time of the exit.
+// Wait is like [Executor.Wait], but also reports the time of the exit. It waits for an unresponsive containerd, because a
+// restart policy would otherwise use up its attempts.
 func (s *Standalone) Wait(ctx context.Context, id string) (Exit, error) {
-	if exit, found := s.x.recordedExit(id); found {
-		return exit, nil
-	}
-	ended, err := s.x.Wait(ctx, id)
-	return Exit{Exit: ended, At: time.Now()}, err
+	return s.x.waitWithContainerd(s.x.inNamespace(ctx), id)
 }
 
 // Reap kills a container's process if it still runs, and frees its shim, cgroup and pipes. It waits up to drainTimeout

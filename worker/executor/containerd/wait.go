@@ -18,14 +18,22 @@ import (
 	"github.com/muster/muster/worker/executor/program"
 )
 
-// waitRetryDelay is the retry delay when containerd is unavailable. It is also the polling interval for a
-// process that containerd lost.
+// waitRetryDelay is the retry delay when containerd is unavailable.
 const waitRetryDelay = 100 * time.Millisecond
 
-// Wait implements executor.Executor. The shim stores the exit status until the task is released. If containerd has
-// discarded the status or lost track of the process, the status comes from recordExits or from the kernel.
+// Wait implements executor.Executor. It also reports an exit while containerd or the shim does not respond.
 func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, error) {
-	ctx = x.inNamespace(ctx)
+	return withFallback(x.inNamespace(ctx),
+		func(ctx context.Context) (executor.Exit, error) {
+			exit, err := x.waitWithContainerd(ctx, taskID)
+			return exit.Exit, err
+		},
+		func(ctx context.Context) (executor.Exit, error) { return x.waitWithoutContainerd(ctx, taskID) })
+}
+
+// waitWithContainerd waits until containerd reports an exit. The shim stores the status until the task is released. If
+// containerd has discarded the status or lost track of the process, the status comes from recordExits or from the kernel.
+func (x *Executor) waitWithContainerd(ctx context.Context, taskID string) (Exit, error) {
 	process := exitWatcher{fd: -1}
 	if p, err := x.process(ctx, taskID); err == nil && running(p) {
 		process = newExitWatcher(p.GetPid())
@@ -38,32 +46,33 @@ func (x *Executor) Wait(ctx context.Context, taskID string) (executor.Exit, erro
 			if !x.cfg.Standalone { // the ID of a standalone container may already belong to its next run
 				x.killLeftovers(ctx, taskID)
 			}
-			return x.explainExit(ctx, taskID, x.classifyExit(taskID, resp.GetExitStatus())), nil
+			exit := x.classifyExit(taskID, resp.GetExitStatus())
+			return Exit{Exit: x.explainExit(ctx, taskID, exit), At: resp.GetExitedAt().AsTime()}, nil
 		}
 		if ctx.Err() != nil {
-			return executor.Exit{}, context.Cause(ctx)
+			return Exit{}, context.Cause(ctx)
 		}
 		err = toErrdefs(err)
 		if errdefs.IsNotFound(err) {
 			if recorded, found := x.recordedExit(taskID); found {
-				return x.explainExit(ctx, taskID, recorded.Exit), nil
+				return Exit{Exit: x.explainExit(ctx, taskID, recorded.Exit), At: recorded.At}, nil
 			}
 			if process.fd < 0 {
 				process = newExitWatcher(x.orphanPid(taskID))
 			}
 			if err := process.await(ctx); err != nil {
-				return executor.Exit{}, err
+				return Exit{}, err
 			}
 		}
 		if code, ok := process.exitCode(); ok && errdefs.IsNotFound(err) {
-			return executor.Exit{Code: code, Message: x.terminationMessage(ctx, taskID, code)}, nil
+			return Exit{Exit: executor.Exit{Code: code, Message: x.terminationMessage(ctx, taskID, code)}, At: time.Now()}, nil
 		}
 		if errdefs.IsNotFound(err) {
-			return executor.Exit{}, fmt.Errorf("process of task %s: %w", taskID, errdefs.ErrNotFound)
+			return Exit{}, fmt.Errorf("process of task %s: %w", taskID, errdefs.ErrNotFound)
 		}
 		x.cfg.Log.DebugContext(ctx, "will wait for the process again", "task", taskID, "err", err)
 		if !wait.Sleep(ctx, waitRetryDelay) {
-			return executor.Exit{}, context.Cause(ctx)
+			return Exit{}, context.Cause(ctx)
 		}
 	}
 }

@@ -35,9 +35,11 @@ var errNoExec = errors.New("this runtime cannot run health checks inside contain
 // its liveness check, unless it has none or the check has AssumeHealthy. The main container must also listen on its
 // ports (see awaitListeners).
 func (w *watcher) startChecks(ctx context.Context, i int) {
-	liveness, err := w.livenessCheck(ctx, pod.Narrow(w.of, i))
+	untilExit, cancel := cancelOnClose(ctx, w.processes[i].done) // an unresponsive runtime must not hide the exit
+	defer cancel()
+	liveness, err := w.livenessCheck(untilExit, pod.Narrow(w.of, i))
 	if err != nil {
-		if ctx.Err() == nil {
+		if untilExit.Err() == nil {
 			w.conclude(i, attributeError(w.of.GetSpec(), i, err), nil)
 		}
 		return

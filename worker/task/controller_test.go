@@ -102,11 +102,15 @@ func (n *node) order(t *clusterpb.Task) { n.ctl.Order(&dispatchpb.TaskAssignment
 func (n *node) run(exec executor.Executor, task *clusterpb.Task, status *clusterpb.TaskStatus) {
 	ctx, cancel := context.WithCancel(n.t.Context())
 	n.hostStopping = make(chan struct{})
+	restarter, ok := exec.(executor.Restarter)
+	if !ok {
+		restarter = n.fake
+	}
 	n.ctl = New(Config{
 		Executor: exec, Mesh: n, Changed: func() {}, Log: slog.New(slog.DiscardHandler),
 		Listeners: func(context.Context, string) ([]uint16, error) { return n.otherListeners, nil },
 		Freezer:   executortest.Inside{Fake: n.fake}, Nodes: func() int { return n.size },
-		Restarter: n.fake, RestartsEnabled: func() bool { return !n.oldFormat }, HostStopping: n.hostStopping,
+		Restarter: restarter, RestartsEnabled: func() bool { return !n.oldFormat }, HostStopping: n.hostStopping,
 		ReachesLeader: func(context.Context, string) bool { return !n.leaderless.Load() },
 		SharesStorage: func(*clusterpb.Task) bool { return n.sharedStorage },
 		HostPorts:     func(t *clusterpb.Task) ([]*clusterpb.Port, error) { return t.GetPorts(), nil },

@@ -21,11 +21,18 @@ func (w *watcher) followImages(ctx context.Context, before *clusterpb.TaskSpec) 
 		case current == delayed:
 			p.due = p.failedPreparations > 0 || c.GetImage() != pod.At(before, i).GetImage()
 		case current != live, c.GetRole() == pod.Init, now.Status.GetPaused():
-		case w.hasOldImage(ctx, i) && w.isRunning(ctx, i):
+		case w.runsOldImage(ctx, i):
 			w.update(func(s *clusterpb.TaskStatus) { statusOf(s, i).StopReason = kubepod.ImageChanged })
 		}
 	}
 	return now.Task.GetSpec()
+}
+
+// runsOldImage returns false once the process of container i has exited, even if the runtime does not respond.
+func (c *Controller) runsOldImage(ctx context.Context, i int) bool {
+	ctx, cancel := cancelOnClose(ctx, c.processes[i].done)
+	defer cancel()
+	return c.hasOldImage(ctx, i) && c.isRunning(ctx, i)
 }
 
 // hasOldImage reports whether container i exists, and was created from another image than the assignment names.

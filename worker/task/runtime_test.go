@@ -98,6 +98,40 @@ func TestRuntimeRestarts(t *testing.T) {
 	})
 }
 
+// hungRuntime reports exits, but does not respond to queries about a container.
+type hungRuntime struct{ *executortest.Fake }
+
+func (hungRuntime) HealthCheck(ctx context.Context, _ *clusterpb.Task) (*clusterpb.HealthCheck, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (hungRuntime) Image(ctx context.Context, _ string) (string, error) {
+	<-ctx.Done()
+	return "", ctx.Err()
+}
+
+func TestExitIsReportedWhileTheRuntimeHangs(t *testing.T) {
+	pod := kubePod(clusterpb.RestartPolicy_CONDITION_ANY)
+	pod.Spec.Containers = pod.GetSpec().GetContainers()[:1]
+	for name, task := range map[string]*clusterpb.Task{"service": web(lifecycle.Running), "pod": pod} {
+		onNode(t, name, func(n *node) {
+			n.launch(task)
+			n.stop()
+			n.run(hungRuntime{n.fake}, task, n.saved)
+			time.Sleep(time.Hour)
+			serves := func() bool { return n.last().GetState() == lifecycle.Running && !n.last().GetUnready() }
+			if !serves() {
+				n.t.Fatalf("the status of a running task is %v", n.last())
+			}
+			n.exit("t1", 1)
+			if serves() {
+				n.t.Errorf("the status after the exit is %v", n.last())
+			}
+		})
+	}
+}
+
 // TestLateProgressIsIgnored checks that progress from a shared image transfer is ignored by a task that has
 // already advanced.
 func TestLateProgressIsIgnored(t *testing.T) {

@@ -58,6 +58,11 @@ func (w *watcher) run(ctx context.Context) *pauseRequest {
 	watching, cancel := cancelOnClose(ctx, c.unwanted)
 	defer cancel()
 	w.recoverFromReboot(watching)
+	for i, p := range c.processes { // an exit ends the queries below, to which the runtime may never respond
+		if w.phaseOf(i) == live {
+			p.follow(ctx)
+		}
+	}
 	w.refreeze(ctx)
 	applied := w.followImages(watching, t.GetSpec())
 	for {

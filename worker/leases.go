@@ -97,7 +97,8 @@ func (l *leases) writers(h *desiredState) (writers []fence.Writer) {
 	for id, snapshot := range l.w.tasks.snapshots() {
 		if w := l.writerOf(snapshot.Task); len(w.Volumes) > 0 && !snapshot.Released {
 			assigned := h.tasks[id].GetTask()
-			w.Attached, w.Wanted = snapshot.Attached, assigned != nil && lifecycle.Wanted(assigned)
+			needsFence := snapshot.Attached && !hasEndedWithoutProcess(l.w.cfg.Executor, snapshot)
+			w.Attached, w.Wanted = needsFence, assigned != nil && lifecycle.Wanted(assigned)
 			writers = append(writers, w)
 		}
 	}

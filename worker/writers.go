@@ -237,7 +237,7 @@ func (g *writerGate) watchStrays(ctx context.Context) error {
 }
 
 func (g *writerGate) findStray(ctx context.Context) (reason string) {
-	found, err := g.executor.List(ctx)
+	found, err := listRunning(ctx, g.executor)
 	if err != nil {
 		return "waiting for the runtime to list the node's containers: " + err.Error()
 	}

@@ -48,7 +48,7 @@ func (a *Assessment) detectLoss(c failover.Checker, paths reachability.Paths) {
 			return
 		}
 		a.Loss, a.lostAt, a.DueAt = fault, since, since.Add(a.after)
-		if slices.ContainsFunc(a.writers(c.State), lifecycle.Serving) { // the standby keeps aging while the failover is late
+		if slices.ContainsFunc(a.writers(c.State), a.serves) { // the standby keeps aging while the failover is late
 			a.lostAt = since.Add(max(0, c.Now.Sub(a.DueAt)))
 		}
 	}
@@ -98,7 +98,7 @@ func (a *Assessment) stalledSince(s *state.State) (since time.Time, stalled bool
 	times := []time.Time{a.Source.GetStatus().GetSince().AsTime()}
 	for _, t := range a.writers(s) {
 		switch {
-		case lifecycle.Serving(t):
+		case a.serves(t):
 			return time.Time{}, false
 		case t.GetNodeId() == "":
 			times = append(times, t.GetCreatedAt().AsTime())
@@ -108,6 +108,9 @@ func (a *Assessment) stalledSince(s *state.State) (since time.Time, stalled bool
 	}
 	return slices.MaxFunc(times, time.Time.Compare), len(times) > 1
 }
+
+// serves excludes an unhealthy writer. It gets no connections, but counts as running until its node manages to stop it.
+func (a *Assessment) serves(t *clusterpb.Task) bool { return lifecycle.TakesConnections(t, a.Source) }
 
 func (a *Assessment) writers(s *state.State) []*clusterpb.Task {
 	return slices.DeleteFunc(a.tasks(s), func(t *clusterpb.Task) bool {

@@ -19,20 +19,25 @@ import (
 
 func TestOnlyAFaultOfTheNodeCountsAsALoss(t *testing.T) {
 	const unwritable, full, hung = whypb.Cause_CAUSE_STATE_UNWRITABLE, whypb.Cause_CAUSE_DISK_FULL, whypb.Cause_CAUSE_CONTAINERD_HUNG
+	const unhealthy = clusterpb.HealthStatus_STATE_UNHEALTHY
 	for name, tt := range map[string]struct {
 		causes        []whypb.Cause
 		serving, want bool
+		health        clusterpb.HealthStatus_State
 	}{
 		"dead disk":                      {causes: []whypb.Cause{unwritable}, serving: true, want: true},
 		"full disk under a writer":       {causes: []whypb.Cause{unwritable, full}, serving: true},
 		"hung containerd under a writer": {causes: []whypb.Cause{hung}, serving: true},
 		"hung containerd":                {causes: []whypb.Cause{hung}, want: true},
+		"hung containerd and writer":     {causes: []whypb.Cause{hung}, serving: true, health: unhealthy, want: true},
+		"hung writer":                    {serving: true, health: unhealthy},
 		"crashing application":           {},
 	} {
 		s := armedScene(t)
 		s.Apply(state.RaiseFormat(format.Sixth, nil))
 		if tt.serving {
-			s.Apply(state.AssignTask("db.1", "a", nil), state.ObserveTask("db.1", &clusterpb.TaskStatus{State: lifecycle.Running}))
+			running := &clusterpb.TaskStatus{State: lifecycle.Running, Health: &clusterpb.HealthStatus{State: tt.health}}
+			s.Apply(state.AssignTask("db.1", "a", nil), state.ObserveTask("db.1", running))
 		}
 		s.reportRound(0, s.fence())
 		source, _ := s.State.Node("a")

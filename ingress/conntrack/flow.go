@@ -24,7 +24,9 @@ type Flow struct {
 	// Mark is the connection mark.
 	Mark uint32
 
-	key key
+	// replyFlags are the kernel's TCP flags of the server's side.
+	replyFlags uint8
+	key        key
 }
 
 // Some of the kernel's TCP states, in the order in which a connection passes them.
@@ -35,8 +37,19 @@ const (
 	TCPTimeWait    = 7
 )
 
-// IsOpen reports whether the flow is a TCP connection on which data may still flow.
-func (f *Flow) IsOpen() bool { return f.TCPState >= TCPSynSent && f.TCPState <= TCPCloseWait }
+// The kernel's flags for one side of a TCP flow (IP_CT_TCP_FLAG_*).
+const (
+	tcpSentFirstFIN   = 0x04
+	tcpUnacknowledged = 0x10
+)
+
+// IsOpen reports whether the flow is a TCP connection on which the server may still send data. That excludes a
+// connection that the server has closed, once the client has acknowledged everything. A client's pool may keep such a
+// connection for as long as conntrack does, which is an hour.
+func (f *Flow) IsOpen() bool {
+	serverIsDone := f.replyFlags&(tcpSentFirstFIN|tcpUnacknowledged) == tcpSentFirstFIN
+	return f.TCPState >= TCPSynSent && f.TCPState <= TCPCloseWait && !serverIsDone
+}
 
 // key identifies a flow to the kernel. Its parts are raw attributes that point into the buffer that
 // the flow was read from. The id distinguishes a flow from a later one with the same addresses and
@@ -78,8 +91,9 @@ const (
 	protoSourcePort      = 2
 	protoDestinationPort = 3
 
-	protoInfoTCP = 1
-	tcpState     = 1
+	protoInfoTCP  = 1
+	tcpState      = 1
+	tcpReplyFlags = 5
 
 	filterOriginal = 1
 	filterReply    = 2
@@ -106,7 +120,7 @@ func (f *Flow) parse(b []byte) bool {
 			f.Server = parseTuple(a.Data).source
 			reply = f.Server.IsValid()
 		case attrProtoInfo:
-			f.TCPState = parseTCPState(a.Data)
+			f.TCPState, f.replyFlags = parseTCP(a.Data)
 		case attrMark:
 			if len(a.Data) == 4 {
 				f.Mark = binary.BigEndian.Uint32(a.Data)
@@ -167,16 +181,19 @@ func parsePorts(b []byte) (protocol uint8, source, destination uint16) {
 	return protocol, source, destination
 }
 
-func parseTCPState(b []byte) uint8 {
+func parseTCP(b []byte) (state, replyFlags uint8) {
 	for a, rest, more := dump.Next(b); more; a, rest, more = dump.Next(rest) {
 		if a.Kind != protoInfoTCP {
 			continue
 		}
 		for s, rest, more := dump.Next(a.Data); more; s, rest, more = dump.Next(rest) {
-			if s.Kind == tcpState && len(s.Data) == 1 {
-				return s.Data[0]
+			switch {
+			case s.Kind == tcpState && len(s.Data) == 1:
+				state = s.Data[0]
+			case s.Kind == tcpReplyFlags && len(s.Data) == 2: // the flags and a mask
+				replyFlags = s.Data[0]
 			}
 		}
 	}
-	return 0
+	return state, replyFlags
 }

@@ -239,7 +239,7 @@ func (k *Handle) applySysctls(have, want *netstate.State) error {
 				return err
 			}
 		}
-		return sysctl.Write(s.Path, s.Value)
+		return s.Apply()
 	})
 }
 

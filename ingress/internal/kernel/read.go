@@ -60,7 +60,11 @@ func (k *Handle) Matches(known *netstate.State) bool {
 // readSysctls reads the sysctls in want.
 func readSysctls(s, want *netstate.State) {
 	for w := range want.Sysctls {
-		if v, err := sysctl.Read(w.Path); err == nil {
+		switch v, err := sysctl.Read(w.Path); {
+		case err != nil:
+		case w.IsMetBy(v):
+			s.Sysctls.Add(w)
+		default:
 			s.Sysctls.Add(sysctl.Setting{Path: w.Path, Value: v})
 		}
 	}

@@ -73,6 +73,7 @@ func elements(w *desired.Want, f Facts, newTable func(nftables.TableFamily) *rul
 // timeout for SCTP cannot be set to zero, because conntrack also puts new SCTP associations in the closed state.
 func planForwarding(s *netstate.State, f Facts) {
 	s.Sysctls.Add(sysctl.Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close", Value: "0"})
+	s.Sysctls.Add(sysctl.HalfClosedTimeout())
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/ip_forward", Value: "1"})
 	// Enable forwarding on the underlay device too, because a device may override the global setting.
 	s.Sysctls.Add(sysctl.Setting{Path: "net/ipv4/conf/" + f.Underlay + "/forwarding", Value: "1"})

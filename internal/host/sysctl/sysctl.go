@@ -7,11 +7,43 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 )
 
 // Setting is a sysctl, by its path below /proc/sys, with a value.
-type Setting struct{ Path, Value string }
+type Setting struct {
+	Path, Value string
+	// AtLeast is true if Value is a minimum, so that an administrator's higher value remains.
+	AtLeast bool
+}
+
+func (s Setting) String() string {
+	if s.AtLeast {
+		return fmt.Sprintf("{%s >= %s}", s.Path, s.Value)
+	}
+	return fmt.Sprintf("{%s %s}", s.Path, s.Value)
+}
+
+// IsMetBy reports whether a sysctl with the given value needs no change.
+func (s Setting) IsMetBy(value string) bool {
+	if !s.AtLeast {
+		return value == s.Value
+	}
+	have, errHave := strconv.Atoi(value)
+	want, errWant := strconv.Atoi(s.Value)
+	return errHave == nil && errWant == nil && have >= want
+}
+
+// Apply writes the setting, but does not lower a value to a minimum.
+func (s Setting) Apply() error {
+	if s.AtLeast {
+		if value, err := Read(s.Path); err == nil && s.IsMetBy(value) {
+			return nil
+		}
+	}
+	return Write(s.Path, s.Value)
+}
 
 // Read returns the value of a sysctl.
 func Read(path string) (string, error) {
@@ -25,6 +57,13 @@ func Write(path, value string) error {
 		return fmt.Errorf("set sysctl: %w", err)
 	}
 	return nil
+}
+
+// HalfClosedTimeout keeps the address translation of a TCP connection that one side has closed for an hour, as
+// kube-proxy does. With the default of 60 s, a client that closes its side after a request would miss a later response.
+// The sysctl exists only once a rule has loaded conntrack.
+func HalfClosedTimeout() Setting {
+	return Setting{Path: "net/netfilter/nf_conntrack_tcp_timeout_close_wait", Value: "3600", AtLeast: true}
 }
 
 // RPFilterAll is the reverse-path filter setting for all devices. The kernel uses the higher of this value and

@@ -96,7 +96,7 @@ func (m *Manager) remove(ctx context.Context, s *sandbox) error {
 	defer m.finish(ctx, s.id, s, &sandbox{})
 	err := unplug(s)
 	_, replaceErr := m.replace(s, &sandbox{})
-	return errors.Join(err, replaceErr)
+	return errors.Join(err, replaceErr, deleteHalfClosed(s))
 }
 
 // reserve plans a container's next sandbox, and allocates its addresses and ports. previous is nil if the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/ingress/conntrack"
 	"github.com/muster/muster/ingress/ruleset"
+	"github.com/muster/muster/internal/host/sysctl"
 )
 
 // planBridges returns the networks' bridges in one address family.
@@ -123,11 +124,14 @@ func (f *firewall) apply() (err error) {
 	if err == nil {
 		f.applied = want
 	}
+	if want != nil {
+		_ = sysctl.HalfClosedTimeout().Apply() // containers also work on a host whose sysctls are read-only
+	}
 	return err
 }
 
 // deleteFlows deletes the UDP and SCTP flows to host ports whose target has changed. Otherwise a busy flow, which never
-// expires, would keep its old translation. TCP flows are not deleted, because they end with a reset anyway.
+// expires, would keep its old translation. For TCP flows, see deleteHalfClosed.
 func deleteFlows(changed []*binding) error {
 	byProtocol := make(map[byte][]*binding)
 	for _, b := range changed {
@@ -142,6 +146,31 @@ func deleteFlows(changed []*binding) error {
 	if err != nil {
 		return err
 	}
+	for protocol, bindings := range byProtocol {
+		err = errors.Join(err, deleteMatching(conntrack.Filter{Protocol: protocol}, func(f *conntrack.Flow) bool {
+			called := f.Called.Addr()
+			return isLocal(called) && slices.ContainsFunc(bindings, func(b *binding) bool {
+				return b.number == f.Called.Port() && b.overlaps(netip.PrefixFrom(called, called.BitLen()))
+			})
+		}))
+	}
+	return err
+}
+
+// deleteHalfClosed deletes the half-closed TCP flows to the ports of a removed sandbox. For an hour, a new connection from
+// the same client port would otherwise go to the sandbox's address.
+func deleteHalfClosed(s *sandbox) error {
+	if !slices.ContainsFunc(s.ports, func(b *binding) bool { return ipProtocol(b.protocol) == unix.IPPROTO_TCP }) {
+		return nil
+	}
+	targets := s.targets()
+	servers := slices.DeleteFunc(targets[:], func(a netip.Addr) bool { return !a.IsValid() })
+	return deleteMatching(conntrack.Filter{Protocol: unix.IPPROTO_TCP, Servers: servers}, func(f *conntrack.Flow) bool {
+		return f.TCPState > conntrack.TCPEstablished && f.TCPState <= conntrack.TCPCloseWait
+	})
+}
+
+func deleteMatching(filter conntrack.Filter, isStale func(*conntrack.Flow) bool) error {
 	conn, err := conntrack.Dial()
 	if err != nil {
 		return err
@@ -149,16 +178,11 @@ func deleteFlows(changed []*binding) error {
 	// Close in the background, because after an nftables change, Close waits for an RCU grace period.
 	defer func() { go conn.Close() }()
 	var stale []conntrack.Flow
-	for protocol, bindings := range byProtocol {
-		err = errors.Join(err, conn.Each(conntrack.Filter{Protocol: protocol}, func(f *conntrack.Flow) {
-			called := f.Called.Addr()
-			if isLocal(called) && slices.ContainsFunc(bindings, func(b *binding) bool {
-				return b.number == f.Called.Port() && b.overlaps(netip.PrefixFrom(called, called.BitLen()))
-			}) {
-				stale = append(stale, f.Keep())
-			}
-		}))
-	}
+	err = conn.Each(filter, func(f *conntrack.Flow) {
+		if isStale(f) {
+			stale = append(stale, f.Keep())
+		}
+	})
 	for _, f := range stale {
 		if deleteErr := conn.Delete(f); !errors.Is(deleteErr, unix.ENOENT) {
 			err = errors.Join(err, deleteErr)

@@ -125,6 +125,8 @@ type Executor struct {
 	ranges userns.Pool
 	// sandboxes serializes the changes to each pod's sandbox.
 	sandboxes keylock.Locks
+	// exitsAreKept is set by Managed.KeepExits, before any other use of the executor.
+	exitsAreKept bool
 
 	mu    sync.Mutex
 	users map[userKey]specs.User

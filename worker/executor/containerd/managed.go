@@ -78,8 +78,11 @@ func NewManaged(cfg ManagedConfig) (*Managed, error) {
 }
 
 // KeepExits has an executor record the statuses of exited processes before each start of containerd, which would discard
-// them. All executors with the same directories then report those statuses. Call it before Run.
-func (m *Managed) KeepExits(x *Executor) { m.exits = x }
+// them. All executors with the same directories then report those statuses. Call it before Run and [NewStandalone].
+func (m *Managed) KeepExits(x *Executor) {
+	m.exits = x
+	x.exitsAreKept = true
+}
 
 // beforeStart runs before each start of containerd, but not when the daemon takes over a running one.
 func (m *Managed) beforeStart() error {

@@ -77,10 +77,12 @@ type Exit struct {
 	At time.Time
 }
 
-// NewStandalone wraps an executor whose Config.Standalone is set. Call NewStandalone before a managed containerd
-// starts. If a process exited while containerd was down, containerd discards the exit status on startup.
+// NewStandalone wraps an executor whose Config.Standalone is set. Unless [Managed.KeepExits] has the executor, call
+// NewStandalone before containerd starts, which discards the status of a process that exited while it was down.
 func NewStandalone(ctx context.Context, x *Executor, store *images.Store) *Standalone {
-	x.recordExits(ctx, filepath.Join(x.cfg.StateDir, "tasks"))
+	if !x.exitsAreKept {
+		x.recordExits(ctx, filepath.Join(x.cfg.StateDir, "tasks"))
+	}
 	return &Standalone{Freezer: containerAccess{x}, x: x, images: store}
 }
 

@@ -2,7 +2,6 @@ package rules
 
 import (
 	"bytes"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -106,21 +105,12 @@ func TestLinkedDeclarationsExist(t *testing.T) {
 func pages(t *testing.T) map[string]string {
 	t.Helper()
 	all := make(map[string]string)
-	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && (name == "bin" || strings.HasPrefix(name, ".") && name != "."):
-			return fs.SkipDir
-		case path.Ext(name) != ".md":
-			return nil
-		}
+	for _, name := range sourceFiles(t, "*.md") {
 		text, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			t.Fatal(err)
+		}
 		all[name] = string(bytes.TrimSpace(text))
-		return err
-	})
-	if err != nil || len(all) == 0 {
-		t.Fatalf("%d pages: %v", len(all), err)
 	}
 	return all
 }

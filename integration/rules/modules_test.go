@@ -1,8 +1,6 @@
 package rules
 
 import (
-	"io/fs"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -12,18 +10,9 @@ import (
 // TestMakefileListsEveryModule keeps a new module from escaping the linters.
 func TestMakefileListsEveryModule(t *testing.T) {
 	listed := strings.Fields(runMake(t, "--eval=modules: ; @echo $(MODULES)", "modules"))
-	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && (name == "tools" || name != "." && strings.HasPrefix(name, ".")):
-			return fs.SkipDir
-		case entry.Name() == "go.mod" && !slices.Contains(listed, path.Dir(name)):
-			t.Errorf("add %s to MODULES in the Makefile", path.Dir(name))
+	for _, name := range sourceFiles(t, "go.mod") {
+		if dir := path.Dir(name); !within(dir, "tools") && !slices.Contains(listed, dir) {
+			t.Errorf("add %s to MODULES in the Makefile", dir)
 		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
 	}
 }

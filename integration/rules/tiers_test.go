@@ -2,7 +2,6 @@ package rules
 
 import (
 	"go/build"
-	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
@@ -129,19 +128,8 @@ func selections(script string) (all []selection) {
 func testFiles(t *testing.T) map[string][]string {
 	t.Helper()
 	files := make(map[string][]string)
-	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
-		switch {
-		case err != nil:
-			return err
-		case entry.IsDir() && (within(name, "bin dist") || name != "." && strings.HasPrefix(name, ".")):
-			return fs.SkipDir
-		case strings.HasSuffix(name, "_test.go"):
-			files[path.Dir(name)] = append(files[path.Dir(name)], entry.Name())
-		}
-		return nil
-	})
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d directories with tests: %v", len(files), err)
+	for _, name := range sourceFiles(t, "*_test.go") {
+		files[path.Dir(name)] = append(files[path.Dir(name)], path.Base(name))
 	}
 	return files
 }

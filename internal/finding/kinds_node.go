@@ -74,5 +74,6 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	}},
 	{Cause: whypb.Cause_CAUSE_NODE_DISCONNECTED, Title: "node disconnected", Severity: SeverityError, Disables: true, Remedies: []string{
 		"Check that {node} may connect to the control port of every manager; see its log for details: journalctl -u muster",
+		"If the managers' addresses have changed, run on {node}: muster swarm move --remote-addr MANAGER",
 	}},
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/manager/clock"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/gossipkeys"
+	"github.com/muster/muster/manager/internal/announce"
 	"github.com/muster/muster/manager/internal/certificates"
 	"github.com/muster/muster/manager/internal/dnsrecords"
 	"github.com/muster/muster/manager/internal/joinexpiry"
@@ -87,6 +88,11 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	})
 	g.Go(func() error {
 		return recovery.Announcer{Store: m.cfg.Store, Dial: m.cfg.Node, Log: m.cfg.Log.With("part", "recovery")}.Lead(term)
+	})
+	g.Go(func() error {
+		return announce.Run(term, announce.Config{
+			Store: m.cfg.Store, HasSession: m.dispatcher.Connected, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "addresses"),
+		})
 	})
 	g.Go(func() error { return m.restores.Lead(term) })
 	g.Go(func() error { return m.autoscaler.Lead(term) })

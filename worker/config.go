@@ -92,8 +92,8 @@ type Config struct {
 	Dial     func(ctx context.Context, addr string) (*grpc.ClientConn, error)
 	// LinkSlack extends the timeout for connecting to a manager, for slow links.
 	LinkSlack time.Duration
-	// Recovery returns the epoch of the last recovery known to the node, and the managers that announced that recovery.
-	// Announced signals each announcement. Both may be nil.
+	// Recovery returns the epoch of the last recovery known to the node, and the addresses that managers have announced.
+	// Announced signals each announcement of a recovery. Both may be nil.
 	Recovery  func() (epoch uint64, managers []string)
 	Announced <-chan struct{}
 	// Own are the ports that the node itself uses for cluster traffic. The data path port is not included,

@@ -177,9 +177,10 @@ func localReads() *grpc.ServiceDesc {
 // server returns a gRPC server for the control port with the given limits.
 func (m controlPort) server(limits []grpc.ServerOption) *grpc.Server {
 	gate := mtls.Gate{Peer: m.peer, Standing: m.effectiveRole, Users: m.users(), Auditor: m.node.audit, StandingFor: map[string]mtls.Standing{
-		recoverypb.SurvivorService_Probe_FullMethodName:            m.recoveryPeerRole,
-		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName: m.recoveryPeerRole,
-		recoverypb.SurvivorService_Announce_FullMethodName:         m.recoveryPeerRole,
+		recoverypb.SurvivorService_Probe_FullMethodName:             m.recoveryPeerRole,
+		recoverypb.SurvivorService_ListLoggedEvents_FullMethodName:  m.recoveryPeerRole,
+		recoverypb.SurvivorService_Announce_FullMethodName:          m.recoveryPeerRole,
+		recoverypb.SurvivorService_AnnounceAddresses_FullMethodName: m.recoveryPeerRole,
 	}}
 	gate.Version = m.node.cfg.Version
 	opts := slices.Concat(listen.LogRefusals(m.log.With("part", "port")), rpcerror.ServerOptions(), gate.ServerOptions(), limits)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/repeat"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/recovery"
 	"github.com/muster/muster/proto/call"
@@ -29,6 +30,9 @@ type recoveryPeer struct {
 	member    *member
 	notice    atomic.Pointer[recovery.Notice]
 	announced wait.Signal // signals the worker to look for other managers
+	// moved has the managers' addresses from AnnounceAddresses, until a session delivers the cluster's own list.
+	moved    atomic.Pointer[[]string]
+	declined repeat.Filter // limits the log lines about announced addresses that are ignored
 
 	mu      sync.Mutex // held while a notice is saved
 	stopped bool
@@ -76,7 +80,11 @@ func (s *recoveryPeer) epoch() uint64 {
 
 // recovery implements [worker.Config.Recovery].
 func (s *recoveryPeer) recovery() (epoch uint64, managers []string) {
-	return s.epoch(), s.notice.Load().Managers
+	managers = s.notice.Load().Managers
+	if moved := s.moved.Load(); moved != nil {
+		managers = slices.Concat(*moved, managers)
+	}
+	return s.epoch(), managers
 }
 
 // acceptsRaft reports whether to accept raft traffic from a manager. It rejects a manager that may
@@ -139,10 +147,15 @@ func (s *recoveryPeer) ListLoggedEvents(_ context.Context, req *recoverypb.ListL
 // maxAnnounced is the maximum number of managers in an announcement.
 const maxAnnounced = 100
 
+// isManagerList reports whether an announcement has valid addresses, and not too many.
+func isManagerList(addrs []string) bool {
+	malformed := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
+	return len(addrs) <= maxAnnounced && !slices.ContainsFunc(addrs, malformed)
+}
+
 // Announce implements SurvivorService.
 func (s *recoveryPeer) Announce(ctx context.Context, req *recoverypb.AnnounceRequest) (*recoverypb.AnnounceResponse, error) {
-	malformed := func(addr string) bool { _, err := netip.ParseAddrPort(addr); return err != nil }
-	if req.GetEpoch() == 0 || len(req.GetManagers()) > maxAnnounced || slices.ContainsFunc(req.GetManagers(), malformed) {
+	if req.GetEpoch() == 0 || !isManagerList(req.GetManagers()) {
 		return nil, fmt.Errorf("an announcement must contain an epoch and the IP:PORT of at most %d managers: %w", maxAnnounced, errdefs.ErrInvalidArgument)
 	}
 	m, notice := s.member, recovery.Notice{Epoch: req.GetEpoch(), At: req.GetAt().AsTime(), Managers: req.GetManagers()}

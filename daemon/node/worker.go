@@ -53,13 +53,8 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		Describe: m.describe,
 		Troubles: m.node.cfg.Troubles.Changed(),
 		Renewed:  m.holder.Renewed,
-		Heard: func(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
-			m.gossip.update(s, peers)
-			m.wanted.Set(s)
-			m.roles.update(s)
-			m.guard.changed.Notify()
-		},
-		Log: m.log.With("part", "worker"),
+		Heard:    m.applySettings,
+		Log:      m.log.With("part", "worker"),
 	}
 	if m.settings.PublicDataPath.IsValid() {
 		cfg.PrivateAddr = m.settings.DataPath.String()
@@ -81,6 +76,15 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		cfg.Local = m.settings.Advertise.String()
 	}
 	return worker.New(cfg)
+}
+
+// applySettings implements [worker.Config.Heard].
+func (m *member) applySettings(s *dispatchpb.Settings, peers []*dispatchpb.Peer) {
+	m.gossip.update(s, peers)
+	m.recoveryPeer.moved.Store(nil)
+	m.wanted.Set(s)
+	m.roles.update(s)
+	m.guard.changed.Notify()
 }
 
 func (m *member) describe(ctx context.Context) (*clusterpb.NodeDescription, error) {

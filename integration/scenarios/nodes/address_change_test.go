@@ -81,27 +81,6 @@ func follower(c *cluster.Cluster) *cluster.Node {
 	return nil
 }
 
-// TestSoleManagerChangesAddress checks that workers can be given the only manager's new address. Until the workers have
-// that address, they cannot reach any manager.
-func TestSoleManagerChangesAddress(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(ctx context.Context, c *cluster.Cluster) {
-		c.CreateService("web", 1)
-		c.Eventually("a task", func() bool { return len(c.Serving("web")) == 1 })
-		m1, w1 := c.Nodes["m1"], c.Nodes["w1"]
-		changeAddress(ctx, t, m1, &nodepb.MoveNodeRequest{})
-		awaitNodeAddress(c, m1)
-		if _, err := w1.Local().MoveNode(ctx, &nodepb.MoveNodeRequest{RemoteAddr: m1.ControlAddr()}); err != nil {
-			t.Fatal(err)
-		}
-		awaitNodeAddress(c, w1)
-		c.Crash(w1)
-		c.Restart(w1)
-		awaitNodeAddress(c, w1)
-		scenario.Scale(ctx, t, c, "web", 2)
-		c.Eventually("two tasks", func() bool { return len(c.Serving("web")) == 2 })
-	})
-}
-
 // TestMoveFailsOutsideACluster checks that a move fails on a node that is not in a cluster.
 func TestMoveFailsOutsideACluster(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {

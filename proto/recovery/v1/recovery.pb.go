@@ -1042,11 +1042,101 @@ func (*AnnounceResponse) Descriptor() ([]byte, []int) {
 	return file_recovery_v1_recovery_proto_rawDescGZIP(), []int{12}
 }
 
+type AnnounceAddressesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// managers are the current addresses of the managers, IP:PORT.
+	Managers []string `protobuf:"bytes,1,rep,name=managers,proto3" json:"managers,omitempty"`
+	// index is the log index of the caller's state.
+	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnounceAddressesRequest) Reset() {
+	*x = AnnounceAddressesRequest{}
+	mi := &file_recovery_v1_recovery_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnounceAddressesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnounceAddressesRequest) ProtoMessage() {}
+
+func (x *AnnounceAddressesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_recovery_v1_recovery_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnounceAddressesRequest.ProtoReflect.Descriptor instead.
+func (*AnnounceAddressesRequest) Descriptor() ([]byte, []int) {
+	return file_recovery_v1_recovery_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *AnnounceAddressesRequest) GetManagers() []string {
+	if x != nil {
+		return x.Managers
+	}
+	return nil
+}
+
+func (x *AnnounceAddressesRequest) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+type AnnounceAddressesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AnnounceAddressesResponse) Reset() {
+	*x = AnnounceAddressesResponse{}
+	mi := &file_recovery_v1_recovery_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AnnounceAddressesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AnnounceAddressesResponse) ProtoMessage() {}
+
+func (x *AnnounceAddressesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_recovery_v1_recovery_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AnnounceAddressesResponse.ProtoReflect.Descriptor instead.
+func (*AnnounceAddressesResponse) Descriptor() ([]byte, []int) {
+	return file_recovery_v1_recovery_proto_rawDescGZIP(), []int{14}
+}
+
 var File_recovery_v1_recovery_proto protoreflect.FileDescriptor
 
 const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\n" +
-	"\x1arecovery/v1/recovery.proto\x12\vrecovery.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x01\n" +
+	"\x1arecovery/v1/recovery.proto\x12\vrecovery.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xad\x01\n" +
 	"\x0eRecoverRequest\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12\x1f\n" +
 	"\vlisten_addr\x18\x02 \x01(\tR\n" +
@@ -1138,14 +1228,19 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf3\x18\x01R\x02at\x12 \n" +
 	"\bmanagers\x18\x03 \x03(\tB\x04\xe0\xf3\x18\x01R\bmanagers\x12\x18\n" +
 	"\aremoved\x18\x04 \x01(\bR\aremoved\"\x12\n" +
-	"\x10AnnounceResponse2\xbd\x01\n" +
+	"\x10AnnounceResponse\"R\n" +
+	"\x18AnnounceAddressesRequest\x12 \n" +
+	"\bmanagers\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\bmanagers\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\x1b\n" +
+	"\x19AnnounceAddressesResponse2\xbd\x01\n" +
 	"\x0fRecoveryService\x12S\n" +
 	"\aRecover\x12\x1b.recovery.v1.RecoverRequest\x1a\x1c.recovery.v1.RecoverResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04\x12U\n" +
-	"\aRestore\x12\x1b.recovery.v1.RestoreRequest\x1a\x1c.recovery.v1.RestoreResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04(\x012\xa8\x02\n" +
+	"\aRestore\x12\x1b.recovery.v1.RestoreRequest\x1a\x1c.recovery.v1.RestoreResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x04(\x012\x9f\x03\n" +
 	"\x0fSurvivorService\x12M\n" +
 	"\x05Probe\x12\x19.recovery.v1.ProbeRequest\x1a\x1a.recovery.v1.ProbeResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12n\n" +
 	"\x10ListLoggedEvents\x12$.recovery.v1.ListLoggedEventsRequest\x1a%.recovery.v1.ListLoggedEventsResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12V\n" +
-	"\bAnnounce\x12\x1c.recovery.v1.AnnounceRequest\x1a\x1d.recovery.v1.AnnounceResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\xa4\x01\n" +
+	"\bAnnounce\x12\x1c.recovery.v1.AnnounceRequest\x1a\x1d.recovery.v1.AnnounceResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12u\n" +
+	"\x11AnnounceAddresses\x12%.recovery.v1.AnnounceAddressesRequest\x1a&.recovery.v1.AnnounceAddressesResponse\"\x11\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x80\xf6\x18\x00B\xa4\x01\n" +
 	"\x0fcom.recovery.v1B\rRecoveryProtoP\x01Z5github.com/muster/muster/proto/recovery/v1;recoveryv1\xa2\x02\x03RXX\xaa\x02\vRecovery.V1\xca\x02\vRecovery\\V1\xe2\x02\x17Recovery\\V1\\GPBMetadata\xea\x02\fRecovery::V1b\x06proto3"
 
 var (
@@ -1161,60 +1256,64 @@ func file_recovery_v1_recovery_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_recovery_v1_recovery_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+	file_recovery_v1_recovery_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 	file_recovery_v1_recovery_proto_goTypes  = []any{
-		(*RecoverRequest)(nil),           // 0: recovery.v1.RecoverRequest
-		(*RecoverResponse)(nil),          // 1: recovery.v1.RecoverResponse
-		(*RestoreRequest)(nil),           // 2: recovery.v1.RestoreRequest
-		(*RestoreOptions)(nil),           // 3: recovery.v1.RestoreOptions
-		(*RestoreResponse)(nil),          // 4: recovery.v1.RestoreResponse
-		(*Preview)(nil),                  // 5: recovery.v1.Preview
-		(*NodeReport)(nil),               // 6: recovery.v1.NodeReport
-		(*ProbeRequest)(nil),             // 7: recovery.v1.ProbeRequest
-		(*ProbeResponse)(nil),            // 8: recovery.v1.ProbeResponse
-		(*ListLoggedEventsRequest)(nil),  // 9: recovery.v1.ListLoggedEventsRequest
-		(*ListLoggedEventsResponse)(nil), // 10: recovery.v1.ListLoggedEventsResponse
-		(*AnnounceRequest)(nil),          // 11: recovery.v1.AnnounceRequest
-		(*AnnounceResponse)(nil),         // 12: recovery.v1.AnnounceResponse
-		nil,                              // 13: recovery.v1.Preview.UnknownTasksEntry
-		nil,                              // 14: recovery.v1.ProbeResponse.TasksEntry
-		v1.NodeSpec_Availability(0),      // 15: cluster.v1.NodeSpec.Availability
-		(*v1.BackupSpec)(nil),            // 16: cluster.v1.BackupSpec
-		(*timestamppb.Timestamp)(nil),    // 17: google.protobuf.Timestamp
-		(*v11.Event)(nil),                // 18: events.v1.Event
-		(*v1.FormerNode)(nil),            // 19: cluster.v1.FormerNode
-		(*v1.NodeVolume)(nil),            // 20: cluster.v1.NodeVolume
+		(*RecoverRequest)(nil),            // 0: recovery.v1.RecoverRequest
+		(*RecoverResponse)(nil),           // 1: recovery.v1.RecoverResponse
+		(*RestoreRequest)(nil),            // 2: recovery.v1.RestoreRequest
+		(*RestoreOptions)(nil),            // 3: recovery.v1.RestoreOptions
+		(*RestoreResponse)(nil),           // 4: recovery.v1.RestoreResponse
+		(*Preview)(nil),                   // 5: recovery.v1.Preview
+		(*NodeReport)(nil),                // 6: recovery.v1.NodeReport
+		(*ProbeRequest)(nil),              // 7: recovery.v1.ProbeRequest
+		(*ProbeResponse)(nil),             // 8: recovery.v1.ProbeResponse
+		(*ListLoggedEventsRequest)(nil),   // 9: recovery.v1.ListLoggedEventsRequest
+		(*ListLoggedEventsResponse)(nil),  // 10: recovery.v1.ListLoggedEventsResponse
+		(*AnnounceRequest)(nil),           // 11: recovery.v1.AnnounceRequest
+		(*AnnounceResponse)(nil),          // 12: recovery.v1.AnnounceResponse
+		(*AnnounceAddressesRequest)(nil),  // 13: recovery.v1.AnnounceAddressesRequest
+		(*AnnounceAddressesResponse)(nil), // 14: recovery.v1.AnnounceAddressesResponse
+		nil,                               // 15: recovery.v1.Preview.UnknownTasksEntry
+		nil,                               // 16: recovery.v1.ProbeResponse.TasksEntry
+		v1.NodeSpec_Availability(0),       // 17: cluster.v1.NodeSpec.Availability
+		(*v1.BackupSpec)(nil),             // 18: cluster.v1.BackupSpec
+		(*timestamppb.Timestamp)(nil),     // 19: google.protobuf.Timestamp
+		(*v11.Event)(nil),                 // 20: events.v1.Event
+		(*v1.FormerNode)(nil),             // 21: cluster.v1.FormerNode
+		(*v1.NodeVolume)(nil),             // 22: cluster.v1.NodeVolume
 	}
 )
 
 var file_recovery_v1_recovery_proto_depIdxs = []int32{
 	5,  // 0: recovery.v1.RecoverResponse.preview:type_name -> recovery.v1.Preview
 	3,  // 1: recovery.v1.RestoreRequest.options:type_name -> recovery.v1.RestoreOptions
-	15, // 2: recovery.v1.RestoreOptions.availability:type_name -> cluster.v1.NodeSpec.Availability
-	16, // 3: recovery.v1.RestoreOptions.origin:type_name -> cluster.v1.BackupSpec
+	17, // 2: recovery.v1.RestoreOptions.availability:type_name -> cluster.v1.NodeSpec.Availability
+	18, // 3: recovery.v1.RestoreOptions.origin:type_name -> cluster.v1.BackupSpec
 	5,  // 4: recovery.v1.RestoreResponse.preview:type_name -> recovery.v1.Preview
-	17, // 5: recovery.v1.Preview.last_write:type_name -> google.protobuf.Timestamp
+	19, // 5: recovery.v1.Preview.last_write:type_name -> google.protobuf.Timestamp
 	6,  // 6: recovery.v1.Preview.nodes:type_name -> recovery.v1.NodeReport
-	18, // 7: recovery.v1.Preview.lost:type_name -> events.v1.Event
-	13, // 8: recovery.v1.Preview.unknown_tasks:type_name -> recovery.v1.Preview.UnknownTasksEntry
-	19, // 9: recovery.v1.NodeReport.node:type_name -> cluster.v1.FormerNode
-	19, // 10: recovery.v1.ProbeResponse.newer_nodes:type_name -> cluster.v1.FormerNode
-	14, // 11: recovery.v1.ProbeResponse.tasks:type_name -> recovery.v1.ProbeResponse.TasksEntry
-	20, // 12: recovery.v1.ProbeResponse.volumes:type_name -> cluster.v1.NodeVolume
-	18, // 13: recovery.v1.ListLoggedEventsResponse.events:type_name -> events.v1.Event
-	17, // 14: recovery.v1.AnnounceRequest.at:type_name -> google.protobuf.Timestamp
+	20, // 7: recovery.v1.Preview.lost:type_name -> events.v1.Event
+	15, // 8: recovery.v1.Preview.unknown_tasks:type_name -> recovery.v1.Preview.UnknownTasksEntry
+	21, // 9: recovery.v1.NodeReport.node:type_name -> cluster.v1.FormerNode
+	21, // 10: recovery.v1.ProbeResponse.newer_nodes:type_name -> cluster.v1.FormerNode
+	16, // 11: recovery.v1.ProbeResponse.tasks:type_name -> recovery.v1.ProbeResponse.TasksEntry
+	22, // 12: recovery.v1.ProbeResponse.volumes:type_name -> cluster.v1.NodeVolume
+	20, // 13: recovery.v1.ListLoggedEventsResponse.events:type_name -> events.v1.Event
+	19, // 14: recovery.v1.AnnounceRequest.at:type_name -> google.protobuf.Timestamp
 	0,  // 15: recovery.v1.RecoveryService.Recover:input_type -> recovery.v1.RecoverRequest
 	2,  // 16: recovery.v1.RecoveryService.Restore:input_type -> recovery.v1.RestoreRequest
 	7,  // 17: recovery.v1.SurvivorService.Probe:input_type -> recovery.v1.ProbeRequest
 	9,  // 18: recovery.v1.SurvivorService.ListLoggedEvents:input_type -> recovery.v1.ListLoggedEventsRequest
 	11, // 19: recovery.v1.SurvivorService.Announce:input_type -> recovery.v1.AnnounceRequest
-	1,  // 20: recovery.v1.RecoveryService.Recover:output_type -> recovery.v1.RecoverResponse
-	4,  // 21: recovery.v1.RecoveryService.Restore:output_type -> recovery.v1.RestoreResponse
-	8,  // 22: recovery.v1.SurvivorService.Probe:output_type -> recovery.v1.ProbeResponse
-	10, // 23: recovery.v1.SurvivorService.ListLoggedEvents:output_type -> recovery.v1.ListLoggedEventsResponse
-	12, // 24: recovery.v1.SurvivorService.Announce:output_type -> recovery.v1.AnnounceResponse
-	20, // [20:25] is the sub-list for method output_type
-	15, // [15:20] is the sub-list for method input_type
+	13, // 20: recovery.v1.SurvivorService.AnnounceAddresses:input_type -> recovery.v1.AnnounceAddressesRequest
+	1,  // 21: recovery.v1.RecoveryService.Recover:output_type -> recovery.v1.RecoverResponse
+	4,  // 22: recovery.v1.RecoveryService.Restore:output_type -> recovery.v1.RestoreResponse
+	8,  // 23: recovery.v1.SurvivorService.Probe:output_type -> recovery.v1.ProbeResponse
+	10, // 24: recovery.v1.SurvivorService.ListLoggedEvents:output_type -> recovery.v1.ListLoggedEventsResponse
+	12, // 25: recovery.v1.SurvivorService.Announce:output_type -> recovery.v1.AnnounceResponse
+	14, // 26: recovery.v1.SurvivorService.AnnounceAddresses:output_type -> recovery.v1.AnnounceAddressesResponse
+	21, // [21:27] is the sub-list for method output_type
+	15, // [15:21] is the sub-list for method input_type
 	15, // [15:15] is the sub-list for extension type_name
 	15, // [15:15] is the sub-list for extension extendee
 	0,  // [0:15] is the sub-list for field type_name
@@ -1231,7 +1330,7 @@ func file_recovery_v1_recovery_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_recovery_v1_recovery_proto_rawDesc), len(file_recovery_v1_recovery_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -170,9 +170,10 @@ var RecoveryService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	SurvivorService_Probe_FullMethodName            = "/recovery.v1.SurvivorService/Probe"
-	SurvivorService_ListLoggedEvents_FullMethodName = "/recovery.v1.SurvivorService/ListLoggedEvents"
-	SurvivorService_Announce_FullMethodName         = "/recovery.v1.SurvivorService/Announce"
+	SurvivorService_Probe_FullMethodName             = "/recovery.v1.SurvivorService/Probe"
+	SurvivorService_ListLoggedEvents_FullMethodName  = "/recovery.v1.SurvivorService/ListLoggedEvents"
+	SurvivorService_Announce_FullMethodName          = "/recovery.v1.SurvivorService/Announce"
+	SurvivorService_AnnounceAddresses_FullMethodName = "/recovery.v1.SurvivorService/AnnounceAddresses"
 )
 
 // SurvivorServiceClient is the client API for SurvivorService service.
@@ -180,7 +181,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // SurvivorService is the recovery peer API, which every node serves to a manager that is recovering the
-// cluster. That manager may be unknown to the node.
+// cluster, or whose address has changed. That manager may be unknown to the node.
 type SurvivorServiceClient interface {
 	// Probe reports the node's position in the log. It does not read the disk.
 	Probe(ctx context.Context, in *ProbeRequest, opts ...grpc.CallOption) (*ProbeResponse, error)
@@ -191,6 +192,9 @@ type SurvivorServiceClient interface {
 	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it has
 	// discarded its log.
 	Announce(ctx context.Context, in *AnnounceRequest, opts ...grpc.CallOption) (*AnnounceResponse, error)
+	// AnnounceAddresses gives a node without a session additional manager addresses to try. It returns
+	// FailedPrecondition if the node has seen a newer state than the caller's, or still reaches a manager.
+	AnnounceAddresses(ctx context.Context, in *AnnounceAddressesRequest, opts ...grpc.CallOption) (*AnnounceAddressesResponse, error)
 }
 
 type survivorServiceClient struct {
@@ -231,12 +235,22 @@ func (c *survivorServiceClient) Announce(ctx context.Context, in *AnnounceReques
 	return out, nil
 }
 
+func (c *survivorServiceClient) AnnounceAddresses(ctx context.Context, in *AnnounceAddressesRequest, opts ...grpc.CallOption) (*AnnounceAddressesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AnnounceAddressesResponse)
+	err := c.cc.Invoke(ctx, SurvivorService_AnnounceAddresses_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SurvivorServiceServer is the server API for SurvivorService service.
 // All implementations must embed UnimplementedSurvivorServiceServer
 // for forward compatibility.
 //
 // SurvivorService is the recovery peer API, which every node serves to a manager that is recovering the
-// cluster. That manager may be unknown to the node.
+// cluster, or whose address has changed. That manager may be unknown to the node.
 type SurvivorServiceServer interface {
 	// Probe reports the node's position in the log. It does not read the disk.
 	Probe(context.Context, *ProbeRequest) (*ProbeResponse, error)
@@ -247,6 +261,9 @@ type SurvivorServiceServer interface {
 	// FailedPrecondition if the node has recorded a later epoch. A former manager returns Unavailable until it has
 	// discarded its log.
 	Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error)
+	// AnnounceAddresses gives a node without a session additional manager addresses to try. It returns
+	// FailedPrecondition if the node has seen a newer state than the caller's, or still reaches a manager.
+	AnnounceAddresses(context.Context, *AnnounceAddressesRequest) (*AnnounceAddressesResponse, error)
 	mustEmbedUnimplementedSurvivorServiceServer()
 }
 
@@ -267,6 +284,10 @@ func (UnimplementedSurvivorServiceServer) ListLoggedEvents(context.Context, *Lis
 
 func (UnimplementedSurvivorServiceServer) Announce(context.Context, *AnnounceRequest) (*AnnounceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Announce not implemented")
+}
+
+func (UnimplementedSurvivorServiceServer) AnnounceAddresses(context.Context, *AnnounceAddressesRequest) (*AnnounceAddressesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AnnounceAddresses not implemented")
 }
 func (UnimplementedSurvivorServiceServer) mustEmbedUnimplementedSurvivorServiceServer() {}
 func (UnimplementedSurvivorServiceServer) testEmbeddedByValue()                         {}
@@ -343,6 +364,24 @@ func _SurvivorService_Announce_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SurvivorService_AnnounceAddresses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AnnounceAddressesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SurvivorServiceServer).AnnounceAddresses(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SurvivorService_AnnounceAddresses_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SurvivorServiceServer).AnnounceAddresses(ctx, req.(*AnnounceAddressesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SurvivorService_ServiceDesc is the grpc.ServiceDesc for SurvivorService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -361,6 +400,10 @@ var SurvivorService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Announce",
 			Handler:    _SurvivorService_Announce_Handler,
+		},
+		{
+			MethodName: "AnnounceAddresses",
+			Handler:    _SurvivorService_AnnounceAddresses_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

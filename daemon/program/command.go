@@ -41,6 +41,7 @@ type command struct {
 // Run calls the daemon function. If that function returns because of [Installed.Restart], Run replaces the process with
 // the installed binary. This works the same with or without a service manager.
 func Run(ctx context.Context, daemon func(context.Context, Installed) error) error {
+	environment := os.Environ() // the daemon removes systemd's variables, which the next binary needs too
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	err := daemon(running, command{os.Args, stop})
@@ -49,7 +50,7 @@ func Run(ctx context.Context, daemon func(context.Context, Installed) error) err
 	}
 	path, err := exec.LookPath(os.Args[0])
 	if err == nil {
-		err = syscall.Exec(path, os.Args, os.Environ()) //nolint:gosec // the arguments that started this process
+		err = syscall.Exec(path, os.Args, environment) //nolint:gosec // the arguments that started this process
 	}
 	return fmt.Errorf("restart into %s: %w", os.Args[0], err)
 }

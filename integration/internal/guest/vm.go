@@ -44,6 +44,7 @@ func DebianHost(t *testing.T) {
 		{"limits and confinement", s.checkConfinement},
 		{"snapshot", s.takeSnapshot},
 		{"daemon restart", s.restartDaemon},
+		{"frozen daemon", s.freezeDaemon},
 		{"networkd restart", s.restartNetworkd},
 		{"out of memory", s.runOutOfMemory},
 		{"crun", s.runWithCrun},
@@ -202,6 +203,21 @@ func (s *scenario) restartDaemon() {
 	s.expect(serverPIDs, before)
 	s.checkLimits()
 	s.expect("journalctl -b -o cat -u muster | grep -E 'left-over|remains running|drifted' || true", "")
+}
+
+// freezeDaemon checks that the watchdog restarts a frozen daemon, and nothing else. It has not fired before, although the
+// emulated guest is short of CPU.
+func (s *scenario) freezeDaemon() {
+	const timeouts = "journalctl -b -o cat -u muster | grep -c 'Watchdog timeout' || true"
+	s.expect(timeouts, "0")
+	before := s.must(serverPIDs)
+	daemon := s.must("systemctl show --value -p MainPID muster")
+	s.must("kill -STOP " + daemon)
+	s.await(timeouts, "1")
+	s.await("test -e /proc/"+daemon+" || systemctl is-active muster", "active")
+	s.awaitHealthy()
+	s.awaitServed(servicePort, s.host.Addr)
+	s.expect(serverPIDs, before)
 }
 
 // restartNetworkd checks that muster's rules and routes survive a restart of networkd. It stops the daemon

@@ -94,6 +94,40 @@ func TestPackages(t *testing.T) {
 	}
 }
 
+// TestWatchdog checks that systemd restarts a frozen daemon, but not one that is healthy, waits for containerd, or has
+// replaced its binary in an upgrade.
+func TestWatchdog(t *testing.T) {
+	needs.Programs(t, "dpkg")
+	needs.Runtime(t, "tools/nfpm")
+	dist, _ := packRelease(t, "deb")
+	m := bootSystemd(t, dist)
+	m.must(installBlock(t, "On Debian and Ubuntu"))
+	m.await("systemctl show --value -p WatchdogUSec muster", "1min")
+	addr := m.rack.Nodes[0].Addr.String()
+	m.must(`mkdir -p /etc/systemd/system/muster.service.d
+		printf '[Service]\nWatchdogSec=6\n' >/etc/systemd/system/muster.service.d/watchdog.conf
+		systemctl daemon-reload; systemctl restart muster
+		muster swarm init --advertise-addr ` + addr + `
+		muster image load -i /var/nginx.tar
+		muster service create -q --name web -p 8111:80 --update-monitor 0s nginx:latest`)
+	const (
+		task       = "muster exec web.1 cat /proc/1/stat | cut -d' ' -f22; muster service ps -q web"
+		restarts   = "systemctl show --value -p NRestarts muster"
+		containerd = "$(muster info -f {{.ContainerdPID}})"
+	)
+	before := m.must(task)
+	m.must("test $(tr '\\0' '\\n' </proc/" + containerd + "/environ | grep -cE '^(NOTIFY_SOCKET|WATCHDOG_)') = 0")
+	m.must("pid=" + containerd + "; kill -STOP $pid; sleep 10; kill -CONT $pid")
+	m.must("mv /var/next /usr/bin/muster; muster swarm upgrade --monitor 0s; sleep 10")
+	m.await(restarts, "0")
+
+	m.must("kill -STOP $(" + daemonPID + ")")
+	m.await(restarts, "1")
+	m.await(task, before)
+	m.await("muster node ls --format {{.Status}}", "Ready")
+	m.must("curl -fsm 10 " + addr + ":8111")
+}
+
 // TestClientArchives packs a small Go binary in place of each client.
 func TestClientArchives(t *testing.T) {
 	needs.Programs(t, "zip", "unzip")

@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/finding/deadvoter"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -90,7 +92,21 @@ func (c roleChange) run(ctx context.Context, names []string) error {
 		targets = append(targets, v)
 	}
 	slices.SortStableFunc(targets, func(a, b *controlpb.NodeView) int { return c.priority(a) - c.priority(b) })
-	return noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) })
+	if err := noun.ForEach(targets, func(v *controlpb.NodeView) error { return c.change(ctx, v.GetNode()) }); err != nil {
+		return err
+	}
+	c.warn(ctx, conn)
+	return nil
+}
+
+// warn prints a warning after a promotion, if another manager is unreachable.
+func (c roleChange) warn(ctx context.Context, conn grpc.ClientConnInterface) {
+	if c.to != role.Manager {
+		return
+	}
+	for _, warning := range deadvoter.Warnings(ctx, conn) {
+		c.env.Warn(command.Printable(warning))
+	}
 }
 
 // priority returns a node's position in the order of role changes. Unreachable managers come first, because they no

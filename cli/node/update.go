@@ -75,6 +75,7 @@ func runUpdate(ctx context.Context, env *command.Env, opts updateOptions) error 
 		if err := change.wait(ctx, id, opts.node); err != nil {
 			return err
 		}
+		change.warn(ctx, conn)
 	}
 	fmt.Fprintln(env.Out, opts.node)
 	if !opts.wait {

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/finding/deadvoter"
 	"github.com/muster/muster/internal/finding/overlay"
 	"github.com/muster/muster/internal/wait"
 	capb "github.com/muster/muster/proto/ca/v1"
@@ -66,6 +67,9 @@ func (n *Node) join(ctx context.Context, r *nodepb.JoinClusterRequest) (*nodepb.
 	j.member.awaitRouting(ctx)
 	if path := j.cluster.GetDataPath(); path != nil { // an older leader does not report it
 		j.warnings = append(j.warnings, overlay.Warnings(j.settings.AdvertisedDataPath(), path.GetEncrypted())...)
+	}
+	if j.member.store != nil {
+		j.warnOfDeadVoters(ctx)
 	}
 	id := j.credentials.Identity
 	return &nodepb.JoinClusterResponse{NodeId: id.NodeID, Role: id.Role, Warnings: j.warnings}, nil
@@ -143,6 +147,14 @@ func (j *joiner) activate(ctx context.Context) error {
 	}
 	return j.call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return introduce(ctx, conn, j.request.GetAvailability())
+	})
+}
+
+// warnOfDeadVoters adds a warning if another manager is unreachable. The join has succeeded, so a failure is ignored.
+func (j *joiner) warnOfDeadVoters(ctx context.Context) {
+	_ = j.call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+		j.warnings = append(j.warnings, deadvoter.Warnings(ctx, conn)...)
+		return nil
 	})
 }
 

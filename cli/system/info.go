@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/moby/moby/api/types/system"
 	"github.com/spf13/cobra"
@@ -13,11 +14,14 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/findings"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/engine"
 	"github.com/muster/muster/internal/finding"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/role"
 )
 
 // NewInfoCommand returns "muster info", which is also "muster system info".
@@ -74,6 +78,9 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 		Version: s.GetVersion(), ContainerdVersion: s.GetContainerdVersion(), ContainerdPID: s.GetContainerdPid(),
 		DataPathEncrypted: s.GetDataPathEncrypted(), Warnings: s.GetWarnings(),
 	}
+	if i.Swarm.ControlAvailable && showsCounts(format) {
+		i.Swarm.Managers, i.Swarm.Nodes = countNodes(ctx, env)
+	}
 	if format != "" {
 		return i.format(ctx, env, format)
 	}
@@ -90,6 +97,35 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 		env.Warn(line)
 	}
 	return nil
+}
+
+// showsCounts reports whether an output format may show the numbers of managers and nodes. Other formats must not wait
+// for a leader, because scripts poll the node's state with them.
+func showsCounts(format string) bool {
+	mentions := func(word string) bool { return strings.Contains(format, word) }
+	return format == "" || slices.ContainsFunc([]string{"json", ".Managers", ".Nodes"}, mentions)
+}
+
+// countNodes returns the numbers of managers and of all nodes. Both are 0 if the nodes cannot be listed promptly, for
+// example without a quorum.
+func countNodes(ctx context.Context, env *command.Env) (managers, all int) {
+	const timeout = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := env.Control()
+	if err != nil {
+		return 0, 0
+	}
+	nodes, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
+	if err != nil {
+		return 0, 0
+	}
+	for _, v := range nodes {
+		if v.GetNode().GetRole() == role.Manager {
+			managers++
+		}
+	}
+	return managers, len(nodes)
 }
 
 func (i info) format(ctx context.Context, env *command.Env, format string) error {
@@ -117,6 +153,8 @@ func (i info) write(w io.Writer) {
 		line(" NodeID", i.NodeID)
 		line(" Is Manager", i.Swarm.ControlAvailable)
 		line(" ClusterID", i.ClusterID)
+		line(" Managers", i.Swarm.Managers)
+		line(" Nodes", i.Swarm.Nodes)
 		line(" Node Address", i.NodeAddr)
 		line(" Data Path Encrypted", i.DataPathEncrypted)
 	}

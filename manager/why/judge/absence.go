@@ -27,6 +27,16 @@ func announcedStop(n *clusterpb.Node) *whypb.Finding {
 	return nil
 }
 
+// startRemedy returns the remedy for a node that has announced the stop of its daemon. The standard remedies also cover
+// the other reasons for a closed port.
+func startRemedy(st *state.State, n *clusterpb.Node) string {
+	start := "On " + state.NodeName(st, n.GetId()) + ": systemctl start muster"
+	if n.GetRole() == roles.Manager && st.Cluster().GetSpec().GetAutolock() {
+		return start + ", then muster swarm unlock"
+	}
+	return start
+}
+
 // isExpectedBack reports whether a node has been down for less than the grace period, after an announced stop.
 func isExpectedBack(n *clusterpb.Node, grace time.Duration, now time.Time) bool {
 	return announcedStop(n) != nil && now.Sub(n.GetStatus().GetSince().AsTime()).Abs() < grace

@@ -37,7 +37,7 @@ func TestAnnouncedStop(t *testing.T) {
 		{true, false, minute, refused, "warning host-shut-down: its host was shut down", "rebooting"},
 		{true, false, time.Hour, refused, "error host-shut-down: its host was shut down, and it has not returned within 10m0s", "node rm"},
 		{true, false, time.Hour, expired, "error certificate-expired: it is down; probed", "clocks"},
-		{false, true, minute, refused, "warning daemon-stopped: its daemon was stopped", "uninstalled"},
+		{false, true, minute, refused, "warning daemon-stopped: its daemon was stopped", "systemctl start"},
 		{false, false, minute, refused, "error daemon-stopped: it is down; probed", "systemctl start"},
 	} {
 		s := newScene(t)
@@ -45,6 +45,25 @@ func TestAnnouncedStop(t *testing.T) {
 		if got := causes.SeverityName(f) + " " + f.GetCode() + ": " + f.GetCause(); got != tt.want || !strings.Contains(f.GetRemedy(), tt.inRemedy) {
 			t.Errorf("got %q with the remedy %q, want %q with %q", got, f.GetRemedy(), tt.want, tt.inRemedy)
 		}
+	}
+}
+
+func TestRemedyOfStoppedDaemon(t *testing.T) {
+	const start = "On a: systemctl start muster"
+	refused := Report{Failure: &whypb.Finding{Cause: whypb.Cause_CAUSE_DAEMON_STOPPED, Text: "probed"}}
+	s := newScene(t)
+	n := s.stop(false, true)
+	for after, want := range map[time.Duration]string{
+		minute:    start,
+		time.Hour: start + "; If it is permanently lost: muster node rm --force a",
+	} {
+		if got := Outage(s.State, n, refused, s.Now.Add(after)).GetRemedy(); got != want {
+			t.Errorf("after %s, the remedy is %q, want %q", after, got, want)
+		}
+	}
+	n = s.stop(false, false)
+	if got := Outage(s.State, n, refused, s.Now).GetRemedy(); !strings.Contains(got, "uninstalled") {
+		t.Errorf("without an announced stop, the remedy is %q, want all possible causes", got)
 	}
 }
 

@@ -95,7 +95,11 @@ func (c *Case) diagnoseNodes(e Evidence, steps *chain) (deeper, others []finding
 func (c *Case) findingsOf(p involvedNode, e Evidence) []*whypb.Finding {
 	report := e.Reports[p.node.GetId()]
 	if report.Answer == nil && (p.role == subject || !lifecycle.Connected(p.node)) {
-		return []*whypb.Finding{ExplainSilence(p.node, report)}
+		silence := ExplainSilence(p.node, report)
+		if silence.GetCause() == whypb.Cause_CAUSE_DAEMON_STOPPED && isExpectedBack(p.node, causes.RebootTime, c.now) {
+			silence = &whypb.Finding{Cause: silence.GetCause(), Text: silence.GetText(), Remedy: startRemedy(c.state, p.node)}
+		}
+		return []*whypb.Finding{silence}
 	}
 	// A missing response is not a fault if the node is connected and is not the node being diagnosed. A node can run
 	// tasks without accepting calls.

@@ -51,6 +51,9 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	f := NewFinding(NodeSubject(st, n.GetId()), cause, text)
 	f.Key, f.StartedAt = causes.KeyDown, n.GetStatus().GetSince()
 	lines := remedies(finding{cause: cause, node: f.GetSubject().GetName()}, "", "")
+	if cause == whypb.Cause_CAUSE_DAEMON_STOPPED && announcedStop(n) != nil {
+		lines = []string{startRemedy(st, n), lines[len(lines)-1]}
+	}
 	at := len(lines)
 	if isAbsence(cause) {
 		at-- // the node's removal brings no data back
@@ -58,7 +61,7 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	if isExpected || isOutOfService(n) {
 		f.Severity = causes.SeverityWarning
 	}
-	if isExpected && cause == whypb.Cause_CAUSE_HOST_SHUT_DOWN {
+	if isExpected {
 		lines = lines[:at]
 	}
 	if remedy := r.Failure.GetRemedy(); remedy != "" && cause == r.Failure.GetCause() {

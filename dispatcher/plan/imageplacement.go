@@ -40,11 +40,13 @@ type imageInventory struct {
 func (u *imagePlacement) next(v View, n *referencedImages) *imagePlacement {
 	inventories := takeInventory(v, n)
 	orders := make(map[string]*dispatchpb.ImageOrders)
+	tags := make(adminTags)
 	for node := range v.Nodes() {
 		orders[node.GetId()] = imagesToKeep(node, inventories)
+		tags.add(node)
 	}
 	for _, digest := range slices.Sorted(maps.Keys(inventories)) {
-		spread(v, digest, inventories[digest], orders)
+		spread(v, digest, inventories[digest], tags, orders)
 	}
 	spreadPulled(v, inventories, orders)
 	same := u != nil && len(orders) == len(u.byNode)
@@ -129,7 +131,7 @@ func imagesToKeep(node *clusterpb.Node, inventories map[string]*imageInventory) 
 
 // spread orders nodes to fetch a loaded image until the image has enough copies. The choice of nodes is derived from
 // the digest, so it is stable across states.
-func spread(v View, digest string, s *imageInventory, orders map[string]*dispatchpb.ImageOrders) {
+func spread(v View, digest string, s *imageInventory, tags adminTags, orders map[string]*dispatchpb.ImageOrders) {
 	if !s.loaded || (!s.named && len(s.loadedOn) == 0) || len(s.holders) >= copies {
 		return
 	}
@@ -149,7 +151,7 @@ func spread(v View, digest string, s *imageInventory, orders map[string]*dispatc
 	for _, node := range able[:min(len(able), copies-len(s.holders))] {
 		o := orders[node.GetId()]
 		o.Fetch = append(o.Fetch, &dispatchpb.ImageSource{
-			Image: ref.String() + "@" + digest, Digest: digest, Addrs: addrs, Loaded: true,
+			Image: ref.String() + "@" + digest, Digest: digest, Addrs: addrs, Loaded: true, AdminTag: tags.of(ref.Name(), digest),
 		})
 	}
 }

@@ -28,6 +28,7 @@ type sources struct {
 	// byName and byDigest index the holders. If nodes have different digests for a name, byName lists only the nodes
 	// with the most common digest.
 	byName, byDigest map[string]holders
+	adminTags        adminTags
 	// byRef caches the holders of each reference, because parsing a reference is slow.
 	mu    sync.Mutex
 	byRef map[string]holders
@@ -38,6 +39,8 @@ type holders struct {
 	all []holder
 	// loaded are the IDs of the nodes whose copy came from an archive.
 	loaded []string
+	// name is the full form of the reference that was looked up, without a digest. Only holdersOf sets it.
+	name string
 }
 
 func indexHolders(lists map[string][]holder) map[string]holders {
@@ -77,8 +80,9 @@ type holder struct {
 }
 
 func newSources(nodes iter.Seq[*clusterpb.Node]) *sources {
-	byName, byDigest := make(map[string][]holder), make(map[string][]holder)
+	byName, byDigest, tags := make(map[string][]holder), make(map[string][]holder), make(adminTags)
 	for n := range nodes {
+		tags.add(n)
 		if !lifecycle.Connected(n) || n.GetDescription().GetControlAddr() == "" {
 			continue
 		}
@@ -89,7 +93,7 @@ func newSources(nodes iter.Seq[*clusterpb.Node]) *sources {
 			byDigest[img.GetDigest()] = append(byDigest[img.GetDigest()], h)
 		}
 	}
-	return &sources{byName: indexHolders(byName), byDigest: indexHolders(byDigest), byRef: make(map[string]holders)}
+	return &sources{byName: indexHolders(byName), byDigest: indexHolders(byDigest), adminTags: tags, byRef: make(map[string]holders)}
 }
 
 // of returns the image sources for a node's unprepared tasks, by task and in container order. Tasks
@@ -148,6 +152,7 @@ func (s *sources) lookup(nodeID, ref string) *dispatchpb.ImageSource {
 	slices.SortFunc(others, func(a, b holder) int { return cmp.Compare(a.distance, b.distance) })
 	slices.SortStableFunc(others, func(a, b holder) int { return tunneledLast(a.addr, b.addr) })
 	src := &dispatchpb.ImageSource{Image: ref, Digest: others[0].digest, Loaded: slices.ContainsFunc(found.loaded, func(id string) bool { return id != nodeID })}
+	src.AdminTag = s.adminTags.of(found.name, src.GetDigest())
 	for _, h := range others[:min(len(others), maxSources)] {
 		src.Addrs = append(src.Addrs, h.addr)
 	}
@@ -174,6 +179,7 @@ func (s *sources) holdersOf(ref string) holders {
 		if found = s.byDigest[digest]; digest == "" {
 			found = s.byName[name]
 		}
+		found.name = name
 		s.byRef[ref] = found
 	}
 	return found

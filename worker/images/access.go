@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/containerd/containerd/v2/core/images"
+
+	"github.com/muster/muster/proto/image"
 )
 
 // Access limits a caller to some repositories. Its functions receive a full image name, or an empty name for an
@@ -31,10 +33,20 @@ func WithAuthor(ctx context.Context, author string) context.Context {
 	return context.WithValue(ctx, authorKey{}, author)
 }
 
+type adminTagKey struct{}
+
+// asCopy returns the context in which a copy from other nodes is tagged as r.
+func asCopy(ctx context.Context, r image.Ref, source Source) context.Context {
+	return context.WithValue(WithAuthor(ctx, peerAuthor), adminTagKey{}, source.adminTag == r.Name())
+}
+
 // addAuthor adds the author in ctx, if there is one, to the labels of a tag.
 func addAuthor(ctx context.Context, labels map[string]string) map[string]string {
 	if author, _ := ctx.Value(authorKey{}).(string); author != "" {
 		labels[authorLabel] = author
+	}
+	if isAdminTag, _ := ctx.Value(adminTagKey{}).(bool); isAdminTag {
+		labels[adminTagLabel] = "true"
 	}
 	return labels
 }

@@ -45,7 +45,7 @@ func (s storeAdapter) copy(ctx context.Context, name string, source Source) erro
 	_, err = s.flights.do(ctx, flightKey{"copy " + contentKey(r), ""}, func(Progress) {}, func(ctx context.Context, progress func(Progress)) (*Image, error) {
 		record, err := s.fromPeers(ctx, r, source, progress)
 		if err == nil {
-			_, err = s.records().adopt(WithAuthor(ctx, peerAuthor), r, record.Target, source.Loaded)
+			_, err = s.records().adopt(asCopy(ctx, r, source), r, record.Target, source.Loaded)
 		}
 		return nil, err
 	})

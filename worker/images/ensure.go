@@ -144,7 +144,7 @@ func (s *Store) fetch(ctx context.Context, r image.Ref, source Source, auth stri
 	if source.hasImage(r) && s.cfg.Fetcher != nil {
 		record, err := s.fromPeers(ctx, r, source, progress)
 		if err == nil {
-			record, err = s.records().adopt(WithAuthor(ctx, peerAuthor), r, record.Target, source.Loaded)
+			record, err = s.records().adopt(asCopy(ctx, r, source), r, record.Target, source.Loaded)
 		}
 		if err == nil {
 			s.changed.Notify()

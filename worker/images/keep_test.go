@@ -191,6 +191,33 @@ func TestCopyOfALoadedImage(t *testing.T) {
 	}
 }
 
+// TestAuthorOfACopy checks that a copy's tag has an author, unless the leader has confirmed that an admin chose it.
+func TestAuthorOfACopy(t *testing.T) {
+	const web = "docker.io/library/web:1"
+	from := store(t, nil)
+	client := dial(t, from)
+	s := store(t, func(c *images.Config) { c.Fetcher = peerFetcher(client) })
+	// Each row moves the same tag, so a confirmation must not outlast its image.
+	for _, tt := range []struct{ adminTag, want string }{
+		{web, ""},
+		{"", "another node"},
+		{"docker.io/library/db:1", "another node"},
+	} {
+		dgst := load(t, from, "web:1", sample(t))
+		source := images.SourceOf(&dispatchpb.ImageSource{Digest: dgst, Addrs: []string{"a:1"}, Loaded: true, AdminTag: tt.adminTag})
+		if _, err := s.Ensure(t.Context(), "web:1@"+dgst, source, "", quiet); err != nil {
+			t.Fatal(err)
+		}
+		img, err := images.Resolve(t.Context(), s, "web:1", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if img.Author != tt.want {
+			t.Errorf("with the admin tag %q, the author is %q, want %q", tt.adminTag, img.Author, tt.want)
+		}
+	}
+}
+
 // TestFetchCopiesAndDropUnneededImages checks that a node fetches its assigned images, and drops unneeded images unless
 // they were tagged locally.
 func TestFetchCopiesAndDropUnneededImages(t *testing.T) {

@@ -36,6 +36,9 @@ type Source struct {
 	Loaded bool
 	// Pull specifies when the image's registry is used.
 	Pull clusterpb.ContainerSpec_Pull
+
+	// adminTag is ImageSource.admin_tag.
+	adminTag string
 }
 
 // sourceMessage is an API message that lists the nodes with an image.
@@ -47,7 +50,11 @@ type sourceMessage interface {
 
 // SourceOf converts an API message, such as an ImageSource, to a Source with the default pull policy.
 func SourceOf(m sourceMessage) Source {
-	return Source{Digest: digest.Digest(m.GetDigest()), Addrs: m.GetAddrs(), Loaded: m.GetLoaded()}
+	s := Source{Digest: digest.Digest(m.GetDigest()), Addrs: m.GetAddrs(), Loaded: m.GetLoaded()}
+	if tagged, ok := m.(interface{ GetAdminTag() string }); ok {
+		s.adminTag = tagged.GetAdminTag()
+	}
+	return s
 }
 
 // Fetcher reads content from other nodes.

@@ -32,7 +32,9 @@ func Resolve(ctx context.Context, s *Store, name, platform string) (*Image, erro
 		return nil, err
 	}
 	resolved := *img // copy img before modifying it, because the cache may share it
-	if r, err := image.Parse(name); err == nil && !r.IsPinned() && r.Name() == found[0].Name {
+	r, err := image.Parse(name)
+	isByTag := err == nil && !r.IsPinned() && r.Name() == found[0].Name
+	if isByTag && found[0].Labels[adminTagLabel] == "" {
 		resolved.Author = found[0].Labels[authorLabel]
 	}
 	return &resolved, nil

@@ -36,6 +36,10 @@ const authorLabel = "io.muster.author"
 // comes from a service's spec. A spec may combine any name with the digest of any image in the cluster.
 const peerAuthor = "another node"
 
+// adminTagLabel marks a copy's tag that an admin has bound to the same digest on a manager. Admins may use it as their
+// own. It keeps peerAuthor, so deployers gain no access to it. muster-builder reads it too.
+const adminTagLabel = "io.muster.admin-tag"
+
 // defaultStall is the default of Config.Stall.
 const defaultStall = 10 * time.Second
 

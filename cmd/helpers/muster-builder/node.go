@@ -27,6 +27,9 @@ const builderLabel = "io.muster.builder"
 // authorLabel marks an image record whose content was not chosen by an admin. The node's image store sets it.
 const authorLabel = "io.muster.author"
 
+// adminTagLabel marks a copy from another node, whose tag an admin has chosen on a manager.
+const adminTagLabel = "io.muster.admin-tag"
+
 // node is the builder's client for calls to the daemon. The daemon authorizes each call with the permissions of the
 // builder's user.
 type node struct {
@@ -87,6 +90,9 @@ func (v imageView) Get(ctx context.Context, name string) (images.Image, error) {
 		return record, err
 	}
 	author := record.Labels[authorLabel]
+	if record.Labels[adminTagLabel] != "" && !v.restricted {
+		author = ""
+	}
 	if author != "" && !v.restricted {
 		// BuildKit discards the error, so the reason goes to the build's output.
 		logs.LoggerFromContext(ctx)(fmt.Appendf(nil,

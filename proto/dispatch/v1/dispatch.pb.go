@@ -3611,7 +3611,9 @@ type ImageSource struct {
 	Loaded bool `protobuf:"varint,4,opt,name=loaded,proto3" json:"loaded,omitempty"`
 	// registry_auth replaces the login in the task's spec. It is set if the service's login has changed since the task
 	// was created.
-	RegistryAuth  string `protobuf:"bytes,5,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	RegistryAuth string `protobuf:"bytes,5,opt,name=registry_auth,json=registryAuth,proto3" json:"registry_auth,omitempty"`
+	// admin_tag is the full REPOSITORY:TAG of image, if a manager reports that an admin has bound that tag to digest.
+	AdminTag      string `protobuf:"bytes,6,opt,name=admin_tag,json=adminTag,proto3" json:"admin_tag,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3677,6 +3679,13 @@ func (x *ImageSource) GetLoaded() bool {
 func (x *ImageSource) GetRegistryAuth() string {
 	if x != nil {
 		return x.RegistryAuth
+	}
+	return ""
+}
+
+func (x *ImageSource) GetAdminTag() string {
+	if x != nil {
+		return x.AdminTag
 	}
 	return ""
 }
@@ -4059,13 +4068,14 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"denyEgress\x129\n" +
 	"\n" +
 	"dns_linger\x18\xe6\x01 \x01(\v2\x19.google.protobuf.DurationR\tdnsLinger\x12(\n" +
-	"\x0fwithdrawn_nodes\x18\xe7\x01 \x03(\tR\x0ewithdrawnNodes\"\x93\x01\n" +
+	"\x0fwithdrawn_nodes\x18\xe7\x01 \x03(\tR\x0ewithdrawnNodes\"\xb0\x01\n" +
 	"\vImageSource\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
 	"\x05addrs\x18\x03 \x03(\tR\x05addrs\x12\x16\n" +
 	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12(\n" +
-	"\rregistry_auth\x18\x05 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\"\x81\x01\n" +
+	"\rregistry_auth\x18\x05 \x01(\tB\x03\x80\x01\x01R\fregistryAuth\x12\x1b\n" +
+	"\tadmin_tag\x18\x06 \x01(\tR\badminTag\"\x81\x01\n" +
 	"\x0fLogSubscription\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05close\x18\x02 \x01(\bR\x05close\x12\x19\n" +

@@ -32,6 +32,8 @@ type lease struct {
 	// excused is the end time of an outage during which the node could not have announced a stop. It is
 	// zero if there was no outage, or if the node has since been seen running.
 	excused time.Time
+	// reprieve is the time until which the node's silence is attributed to the leader's link, or zero.
+	reprieve time.Time
 	// announced is set if the node itself reported its stop, so that left is not presumed.
 	announced bool
 	// connected is set while the node has a session.
@@ -100,6 +102,9 @@ func (l *Table) Heard(id string, now time.Time) {
 		return
 	}
 	n.until, n.heard, l.leader.lastAnyContact = now.Add(l.Silence()), now, now
+	if id != l.leader.id {
+		n.reprieve, l.leader.lastPeerContact = time.Time{}, now
+	}
 	switch {
 	case id == l.leader.id:
 		n.until, l.leader.lastSelfContact, l.leader.rejected = later(n.until, now.Add(leaderNodeLease)), now, false
@@ -141,9 +146,9 @@ func (l *Table) Suspect(id string, now time.Time) (connected bool) {
 	if n == nil || n.connected || !n.left.IsZero() {
 		return n != nil && n.connected
 	}
-	// Ignore a suspicion of the leader's own node. Also ignore all suspicions after the leader has stalled, because a
-	// stalled process suspects all its peers.
-	if id == l.leader.id || l.leader.recovers(now) {
+	// Ignore a suspicion of the leader's own node. Also ignore all suspicions after the leader has stalled or lost its
+	// link, because it then suspects all its peers.
+	if id == l.leader.id || l.leader.recovers(now) || now.Before(n.reprieve) {
 		return false
 	}
 	// Stop assuming that the node was stopped on purpose. A daemon that stops on purpose leaves gossip first, and is
@@ -198,6 +203,13 @@ func (l *Table) Extend(by time.Duration) {
 
 func later(a, b time.Time) time.Time {
 	if a.After(b) {
+		return a
+	}
+	return b
+}
+
+func earlier(a, b time.Time) time.Time {
+	if a.Before(b) {
 		return a
 	}
 	return b

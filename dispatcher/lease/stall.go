@@ -8,6 +8,8 @@ const (
 	// leaderNodeLease is how long the leader's own worker may be silent before it counts as broken
 	// rather than delayed.
 	leaderNodeLease = 30 * time.Second
+	// isolationLeases is how many lease durations a node may be silent while all other nodes are silent too.
+	isolationLeases = 5
 )
 
 // leader holds the evidence on whether the leader itself is running normally.
@@ -17,6 +19,8 @@ type leader struct {
 	ticked time.Time
 	// lastSelfContact and lastAnyContact are the times of the last message from the leader's own worker, and from any worker.
 	lastSelfContact, lastAnyContact time.Time
+	// lastPeerContact is the time of the last message from another node's worker.
+	lastPeerContact time.Time
 	// lastQuorum is the time of the last contact with a quorum, or zero if it is unknown.
 	lastQuorum time.Time
 	// lastArrival is when a node most recently made its first connection of this term.
@@ -24,6 +28,8 @@ type leader struct {
 	// rejected is set when the registration of the leader's own worker is rejected, and cleared by that worker's next
 	// message.
 	rejected bool
+	// isolated is set if several nodes were silent at the last Tick, and no other node was in contact.
+	isolated bool
 	// recovered is the end of the period in which nodes may reconnect after the leader's last stall.
 	recovered time.Time
 }
@@ -59,6 +65,7 @@ func (l *Table) Tick(now time.Time) (stall time.Duration) {
 	l.leader.ticked = now
 	l.Extend(late)
 	l.awaitBacklog(now)
+	l.awaitLink(now)
 	if late > max(l.period/2, TickPeriod) {
 		stall = late
 	}
@@ -92,11 +99,51 @@ func (l *Table) awaitBacklog(now time.Time) {
 	}
 }
 
+// awaitLink extends the leases while several nodes are silent and no other node is in contact, because the leader's own
+// link is then the likelier fault. As after a stall, the nodes get time to reconnect once the first one is back. Unlike a
+// stall, the wait is limited, because the nodes may have lost power together. A single silent node is no evidence.
+func (l *Table) awaitLink(now time.Time) {
+	isQuiet := !l.leader.lastPeerContact.IsZero() && now.Sub(l.leader.lastPeerContact) > l.overdue()
+	isBack := l.leader.isolated && !isQuiet
+	l.leader.isolated = isQuiet && l.countExpected() > 1
+	limit := isolationLeases * l.Silence()
+	switch {
+	case isBack:
+		limit += termLeases * l.Silence()
+	case !l.leader.isolated:
+		return
+	}
+	for id, n := range l.nodes {
+		if l.isExpected(id) && now.Sub(n.heard) > l.overdue() {
+			// Nodes that fell silent together expire together, so that none gets the replacements for another.
+			silentSince := earlier(l.leader.lastPeerContact, n.heard.Add(l.overdue()))
+			n.reprieve = earlier(now.Add(termLeases*l.Silence()), silentSince.Add(limit))
+			n.until = later(n.until, n.reprieve)
+		}
+	}
+}
+
+// countExpected returns the number of nodes that should be sending heartbeats over the network.
+func (l *Table) countExpected() (expected int) {
+	for id := range l.nodes {
+		if l.isExpected(id) {
+			expected++
+		}
+	}
+	return expected
+}
+
+// isExpected reports whether a node with a lease should be sending heartbeats over the network.
+func (l *Table) isExpected(id string) bool { return id != l.leader.id && l.nodes[id].left.IsZero() }
+
+// overdue returns the silence after which a heartbeat has been missed.
+func (l *Table) overdue() time.Duration { return l.period * 3 / 2 }
+
 // receiveStall returns how long the leader has been unable to receive heartbeats, or 0. A throttled process can run its
 // timers almost on time while its connections fall behind. receiveStall detects this condition from the heartbeats of
 // the leader's own worker. Those heartbeats take the same code path as all others, but do not cross the network.
 func (l *Table) receiveStall(now time.Time) time.Duration {
-	overdue := l.period * 3 / 2
+	overdue := l.overdue()
 	silent := now.Sub(l.leader.lastSelfContact)
 	brokenProbe := l.leader.rejected || silent > leaderNodeLease && now.Sub(l.leader.lastAnyContact) <= overdue
 	if l.leader.id == "" || silent <= overdue || brokenProbe {
@@ -109,7 +156,7 @@ func (l *Table) receiveStall(now time.Time) time.Duration {
 // such a leader outlasts the leases of the nodes. It would commit their expiry as soon as the partition heals.
 func (l *Table) quorumStall(now time.Time) time.Duration {
 	silent := now.Sub(l.leader.lastQuorum)
-	if l.leader.lastQuorum.IsZero() || silent <= max(l.period*3/2, time.Second) {
+	if l.leader.lastQuorum.IsZero() || silent <= max(l.overdue(), time.Second) {
 		return 0
 	}
 	return silent

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -11,6 +12,8 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -101,7 +104,13 @@ func (c *Cluster) check(w referenceLog) {
 	c.t.Helper()
 	checked := newChecker()
 	for s := range w.history() {
-		problems := checked.next(s)
+		before := checked.before
+		if before.Index == 0 { // a snapshot does not record which of its nodes were down
+			for n := range s.Nodes() {
+				checked.wasDown[n.GetId()] = true
+			}
+		}
+		problems := append(checked.next(s), stopsOnSuspicion(before, s)...)
 		for _, problem := range problems {
 			c.t.Errorf("state %d: %s", s.Index, problem)
 		}
@@ -155,6 +164,28 @@ func (c *checker) next(now *state.State) (problems []string) {
 			problems = append(problems, fmt.Sprintf("two tasks occupy slot %d of %s:\n%v\n%v", t.GetSlot(), t.GetServiceName(), other, t))
 		}
 		slots[key] = t
+	}
+	return problems
+}
+
+// stopsOnSuspicion reports the last serving task of a stateless service if it was stopped because its node is down.
+// The states must be consecutive, because a replacement may stop serving later.
+func stopsOnSuspicion(before, now *state.State) (problems []string) {
+	serves := func(t *clusterpb.Task) bool {
+		n, _ := now.Node(t.GetNodeId())
+		return lifecycle.TakesConnections(t, n)
+	}
+	for t := range now.Tasks() {
+		if t.GetDesiredReason() != kubepod.NodeDown || t.GetCanary() || slot.Stopping(t, now.Node) {
+			continue
+		}
+		old, _ := before.Task(t.GetId())
+		svc, ok := now.Service(t.GetServiceId())
+		mustLeave := cmp.Or(slot.Drained(t, now.Node), slot.Expelled(t, svc, now.Node), slot.Misplaced(t, svc, now.Node)) != ""
+		startsFirst := ok && isStateless(svc) && !svc.GetSpec().GetOrphaned() && (!mustLeave || slot.Overlaps(svc))
+		if startsFirst && lifecycle.Serving(old) && !slices.ContainsFunc(slices.Collect(now.TasksOf(svc.GetId())), serves) {
+			problems = append(problems, "the last serving task was stopped on a suspicion: "+Line(t))
+		}
 	}
 	return problems
 }
@@ -236,7 +267,8 @@ func backwardTransitions(old, t *clusterpb.Task) (problems []string) {
 
 // mustBeOnlyTaskInSlot reports whether t must be the only task desired to run in its slot. That is the case if t's
 // service exists and uses neither start-first order nor canaries, and t is not a standby. Unless the service explicitly
-// specifies stop-first order, a task that a drain or a rebalance moves is exempt too.
+// specifies stop-first order, a task that a drain or a rebalance moves is exempt too. So is a stateless task whose
+// node was down.
 func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 	svc, ok := c.before.Service(t.GetServiceId())
 	if !ok || !lifecycle.Wanted(t) || t.GetCanary() {
@@ -246,11 +278,30 @@ func (c *checker) mustBeOnlyTaskInSlot(t *clusterpb.Task) bool {
 	if t.GetHold() && t.GetDesired() <= lifecycle.Ready && (c.wasDown[old.GetNodeId()] || old.GetSpecVersion() != t.GetSpecVersion()) {
 		return false // t is a standby, which must not start while the old task should still run
 	}
+	if c.wasDown[t.GetNodeId()] && isStateless(svc) && !c.isNewestInSlot(t) {
+		return false // t may run until its replacement serves, or is removed
+	}
 	update, rollback := svc.GetSpec().GetUpdate(), svc.GetSpec().GetRollback()
 	if startFirst(update) || startFirst(rollback) {
 		return false
 	}
 	return update.GetOrder() == clusterpb.UpdateConfig_ORDER_STOP_FIRST || !c.drained[t.GetNodeId()] && t.GetId() != svc.GetRebalance().GetTaskId()
+}
+
+// isNewestInSlot reports whether no later task of t's slot should run.
+func (c *checker) isNewestInSlot(t *clusterpb.Task) bool {
+	for other := range c.before.TasksOf(t.GetServiceId()) {
+		if other.GetSlot() == t.GetSlot() && lifecycle.Wanted(other) && lifecycle.NewestFirst(other, t) < 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// isStateless reports whether a service is not a job, a bare Pod, an ordered service or a single writer.
+func isStateless(svc *clusterpb.Service) bool {
+	s := svc.GetSpec()
+	return !spec.IsJob(s) && !kubepod.IsBare(svc) && !spec.IsOrdered(s) && len(spec.SingleWriterStorage(s)) == 0
 }
 
 func startFirst(u *clusterpb.UpdateConfig) bool {

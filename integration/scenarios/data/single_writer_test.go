@@ -205,6 +205,7 @@ func TestTaskOfDownNodeIsReplacedOnceAnotherNodeFits(t *testing.T) {
 		c.loseW1()
 		c.run("node update --availability active w2")
 		c.Within(time.Second, "a task on w2", func() bool { return len(c.Nodes["w2"].Runtime.Running()) == 1 })
+		c.Within(5*time.Second, "that task to serve", func() bool { return len(scenario.ServingTaskIDs(c.Cluster, "web", c.Nodes["w2"])) == 1 })
 		c.Restart(c.w1)
 		c.Within(2*slowStop, "the old task to stop", func() bool { return len(c.w1.Runtime.Running()) == 0 })
 		if n := len(c.Serving("web")); n != 1 {

@@ -6,6 +6,9 @@
 // this package is the replacement of outdated tasks. Package update handles that replacement, and may temporarily
 // keep two tasks in a slot.
 //
+// A down node may only have lost its session. Its stateless tasks therefore keep their desired state until their
+// replacements serve, and stay if the node returns first (see standby.go).
+//
 // Kubernetes pods follow their own rules, which package kubepod defines: they wait for a down node, a bare Pod is never
 // moved, and a Job counts every lost pod as a failure.
 //

@@ -55,7 +55,7 @@ func ControllerSince(id func() string, elected time.Time) *control.Controller {
 			if splits {
 				changes = changes[:clustersize.Portion(len(changes), nodes)]
 			}
-			return changes, sooner(p.nextGraceEnd(tasks, s.Task), p.nextPodTimer(tasks))
+			return changes, sooner(p.nextGraceEnd(slots), p.nextPodTimer(tasks))
 		},
 	}
 }

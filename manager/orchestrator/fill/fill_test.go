@@ -43,6 +43,10 @@ func TestPlan(t *testing.T) {
 	tolerant := func(s *clusterpb.ServiceSpec) {
 		s.Task.Placement = &clusterpb.Placement{Tolerations: []string{"old"}}
 	}
+	writer := func(s *clusterpb.ServiceSpec) {
+		pod.Main(s.Task).Mounts = []*clusterpb.Mount{{Target: "/data", Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: "/srv/data"}}}}
+	}
+	ordered := func(s *clusterpb.ServiceSpec) { s.SlotOrder = clusterpb.ServiceSpec_SLOT_ORDER_SEQUENTIAL }
 	tests := map[string]struct {
 		replicas uint32
 		spec     func(*clusterpb.ServiceSpec)
@@ -70,7 +74,18 @@ func TestPlan(t *testing.T) {
 		"node down":                                      {replicas: 2, have: "1:running@down 2:running@a", want: "+1~"},
 		"node down before the task started":              {replicas: 1, have: "1:preparing@down", want: "-1 +1"},
 		"node down, replacement is unschedulable":        {replicas: 1, have: "1:running@down 1:pending?"},
-		"node down, replacement is assigned":             {replicas: 1, have: "1:running@down 1:assigned@a", want: "-1"},
+		"node down, replacement is assigned":             {replicas: 1, have: "1:running@down 1:assigned@a"},
+		"node down, replacement is starting":             {replicas: 1, have: "1:running@down 1:starting@a"},
+		"node down, replacement serves":                  {replicas: 1, have: "1:running@down 1:running@a", want: "-1"},
+		"node down, replacement failed":                  {replicas: 1, have: "1:running@down 1:failed@a", want: "+1~ -2"},
+		"node down, replacement is not restarted":        {replicas: 1, spec: never, have: "1:running@down 1:failed@a!"},
+		"node down, stop-first":                          {replicas: 1, spec: stopFirst, have: "1:running@down 1:starting@a"},
+		"node down, host port":                           {replicas: 1, spec: hostPort, have: "1:running@down 1:starting@a"},
+		"node down, single writer":                       {replicas: 1, spec: writer, have: "1:running@down 1:assigned@a", want: "-1"},
+		"node down, ordered":                             {replicas: 1, spec: ordered, have: "1:running@down 1:assigned@a", want: "-1"},
+		"node down, only another version could follow":   {replicas: 1, have: "v2:1:starting@a 1:starting@down", want: "-2"},
+		"scale down keeps a slot that may serve":         {replicas: 1, have: "1:starting@a 2:running@down 2:starting@b", want: "x1"},
+		"scale down prefers a slot that serves":          {replicas: 1, have: "1:running@down 2:running@a", want: "x1"},
 		"node removed":                                   {replicas: 1, have: "1:running@gone", want: "-1 +1"},
 		"orphaned":                                       {replicas: 1, have: "1:orphaned@gone", want: "+1 -1"},
 		"node down during the restart delay":             {replicas: 1, have: "1:failed@down 1:ready@down~", want: "-2 +1 -1"},
@@ -133,6 +148,7 @@ func world(t *testing.T) *controltest.World {
 	w.AddNode("drain", func(n *clusterpb.Node) { n.Spec.Availability = clusterpb.NodeSpec_AVAILABILITY_DRAIN })
 	w.AddNode("old", func(n *clusterpb.Node) { n.Spec.Taints = []string{"new:no-schedule", "old:no-execute"} })
 	w.AddNode("stop", func(n *clusterpb.Node) { n.Description = &clusterpb.NodeDescription{Stopping: true} })
+	w.Now = w.Now.Add(time.Hour) // no node has just returned
 	return w
 }
 
@@ -321,5 +337,22 @@ func TestFailedSlotKeepsTheOldSpecIfItsOldTaskIsLost(t *testing.T) {
 	}
 	if len(images) != 1 || images[0] == "v2" {
 		t.Errorf("the replacements have the images %q", images)
+	}
+}
+
+func TestFailedReplacementsOfAReturnedTask(t *testing.T) {
+	for node, want := range map[string]string{"a": "x2", "drain": ""} {
+		w := world(t)
+		w.Put("web", func(s *clusterpb.ServiceSpec) {
+			s.Task.Restart = &clusterpb.RestartPolicy{Condition: clusterpb.RestartPolicy_CONDITION_NONE}
+		})
+		addTasks(t, w, "1:running@"+node+" 1:failed@b!")
+		w.SetNode(node, clusterpb.NodeStatus_STATE_DOWN)
+		w.Now = w.Now.Add(time.Minute)
+		w.SetNode(node, clusterpb.NodeStatus_STATE_READY)
+		w.Now = w.Now.Add(returnGrace)
+		if changes, _ := Controller(w.ID).Plan(w.State, "web", w.Now); format(changes) != want {
+			t.Errorf("on node %s: planned %q, want %q", node, format(changes), want)
+		}
 	}
 }

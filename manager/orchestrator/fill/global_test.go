@@ -20,19 +20,20 @@ import (
 // their state, and gone (99) does not exist. Changes are as in TestPlan.
 func TestPlanOfAGlobalService(t *testing.T) {
 	tests := map[string]struct{ have, want string }{
-		"one on each node":                        {"", "+1 +2"},
-		"new node":                                {"b:running", "+1"},
-		"nothing to do":                           {"a:running b:running", ""},
-		"failed task":                             {"a:failed b:running", "+1~ -1"},
-		"a node is drained":                       {"a:running b:running drain:running", "-3"},
-		"a node shuts down":                       {"a:running b:running stop:running", "-3"},
-		"node returns":                            {"a:shutdown! b:running", "+1"},
-		"node returns with a stopping task":       {"a:running! b:running", "+1~"},
-		"serving task on a down node is kept":     {"a:running b:running down:running", ""},
-		"starting task on a down node is stopped": {"a:running b:running down:starting", "-3"},
-		"paused node keeps its task":              {"a:running b:running pause:running", ""},
-		"paused node gets no replacement":         {"a:running b:running pause:failed", ""},
-		"a node was removed":                      {"a:running b:running gone:orphaned", "x3"},
+		"one on each node":                         {"", "+1 +2"},
+		"new node":                                 {"b:running", "+1"},
+		"nothing to do":                            {"a:running b:running", ""},
+		"failed task":                              {"a:failed b:running", "+1~ -1"},
+		"a node is drained":                        {"a:running b:running drain:running", "-3"},
+		"a node shuts down":                        {"a:running b:running stop:running", "-3"},
+		"node returns":                             {"a:shutdown! b:running", "+1"},
+		"node returns with a stopping task":        {"a:running! b:running", "+1~"},
+		"serving task on a down node is kept":      {"a:running b:running down:running", ""},
+		"starting task on a down node is kept":     {"a:running b:running down:starting", ""},
+		"unstarted task on a down node is stopped": {"a:running b:running down:preparing", "-3"},
+		"paused node keeps its task":               {"a:running b:running pause:running", ""},
+		"paused node gets no replacement":          {"a:running b:running pause:failed", ""},
+		"a node was removed":                       {"a:running b:running gone:orphaned", "x3"},
 	}
 	for name, tt := range tests {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -31,7 +32,7 @@ func (p planner) reasonToEvict(t *clusterpb.Task) string {
 	if !p.outlastsOutages(t.GetSpec()) || !lifecycle.Wanted(t) {
 		return ""
 	}
-	if at, reason := p.expiry(t); reason != "" && !at.After(p.now) {
+	if reason := p.expired(t); reason != "" && !p.awaitsReplacement(t, reason) {
 		return reason
 	}
 	if !kubepod.IsBare(p.svc) && !spec.IsJob(p.svc.GetSpec()) {
@@ -42,6 +43,20 @@ func (p planner) reasonToEvict(t *clusterpb.Task) string {
 		return "its node was removed"
 	}
 	return p.reasonToLeave(t)
+}
+
+// expired returns why a pod's time on its node is over, or "".
+func (p planner) expired(t *clusterpb.Task) string {
+	if at, reason := p.expiry(t); !at.After(p.now) {
+		return reason
+	}
+	return ""
+}
+
+// awaitsReplacement reports whether a pod that has expired for a reason is stopped only once its replacement serves.
+func (p planner) awaitsReplacement(t *clusterpb.Task, reason string) bool {
+	getsReplacement := takeover.IsStateless(p.svc) && !p.svc.GetSpec().GetOrphaned()
+	return reason == kubepod.NodeDown && getsReplacement && p.isStranded(t)
 }
 
 func (p planner) expiry(t *clusterpb.Task) (at time.Time, reason string) {
@@ -71,6 +86,9 @@ func (p planner) survivesShutdown(t *clusterpb.Task) bool {
 // the rollout depends on it.
 func (p planner) waitsForNode(t *clusterpb.Task) bool {
 	if n, _ := p.nodes.Node(t.GetNodeId()); !lifecycle.Down(n) || !p.outlastsOutages(t.GetSpec()) || p.reasonToLeave(t) != "" {
+		return false
+	}
+	if p.expired(t) != "" {
 		return false
 	}
 	if kubepod.IsBare(p.svc) || spec.IsOrdered(p.svc.GetSpec()) || rollout.IsOver(p.svc.GetUpdate().GetState()) {

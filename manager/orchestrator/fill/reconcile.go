@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/restart"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -15,7 +16,7 @@ import (
 )
 
 // reconcileSlot returns the changes that leave the slot with one desired task, on a node that can run the task. During
-// a rollout the slot may have two desired tasks.
+// a rollout or a replacement the slot may have several desired tasks.
 func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	if n, is := p.nodes.Node(s.Node); is && slot.Rests(p.svc, n) {
 		return p.planUnavailableNode(s, n)
@@ -45,7 +46,7 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	}
 	placed, recalled := p.withoutStandby(placed)
 	placed, extra := p.deduplicate(p.withoutRebalanceTask(placed))
-	changes = slices.Concat(changes, recalled, extra, p.stopStranded(stranded, placed))
+	changes = slices.Concat(changes, recalled, extra, p.stopStranded(stranded, placed), p.removeFailedReplacements(s))
 	if len(placed) > 0 {
 		return append(changes, p.stopLeaving(p.withoutNeeded(leaving, placed), placed)...)
 	}
@@ -82,15 +83,16 @@ func (p planner) reasonToLeaveAmong(t *clusterpb.Task, nodes slot.Nodes) string 
 }
 
 // planUnavailableNode returns the changes for a global service's slot whose node takes no new tasks. The slot's tasks
-// cannot move to another node. Tasks on a paused node are left alone, as in Docker. Serving tasks on a down node are
-// also left alone, because the node may just be partitioned from the managers.
+// cannot move to another node. Tasks on a paused node are left alone, as in Docker. Tasks that may be serving on a down
+// node are also left alone, because the node may just be partitioned from the managers.
 func (p planner) planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	reason := slot.Emptied(n)
 	for _, t := range s.Wanted() {
+		mayServe := lifecycle.Serving(t) || lifecycle.Unready(t) || p.isStranded(t) && takeover.IsStateless(p.svc)
 		switch {
 		case reason != "" && !p.survivesShutdown(t):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
-		case lifecycle.Down(n) && !lifecycle.Serving(t) && !lifecycle.Unready(t) && !p.outlastsOutages(t.GetSpec()):
+		case lifecycle.Down(n) && !mayServe && !p.outlastsOutages(t.GetSpec()):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, kubepod.NodeDown))
 		}
 	}
@@ -116,39 +118,6 @@ func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	return changes
 }
 
-// deduplicate keeps one task of each version and removes the duplicates. Duplicates exist only after a
-// canceled drain, or after a proposal that was applied although it seemed to fail.
-func (p planner) deduplicate(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes []*raftpb.Change) {
-	furthest := make(map[uint64]*clusterpb.Task)
-	for _, t := range slices.Backward(tasks) { // the oldest wins a tie
-		have, ok := furthest[p.version(t)]
-		switch {
-		case !ok:
-			furthest[p.version(t)] = t
-		case t.GetStatus().GetState() > have.GetStatus().GetState():
-			changes = append(changes, slot.Desire(have, lifecycle.Remove, "another task has its slot"))
-			furthest[p.version(t)] = t
-		default:
-			changes = append(changes, slot.Desire(t, lifecycle.Remove, "another task has its slot"))
-		}
-	}
-	for _, t := range tasks {
-		if furthest[p.version(t)] == t {
-			kept = append(kept, t)
-		}
-	}
-	return kept, changes
-}
-
-// version returns the key that identifies duplicate tasks. All up-to-date tasks share one key,
-// whichever spec they were created from.
-func (p planner) version(t *clusterpb.Task) uint64 {
-	if p.dates.OutOfDate(t) {
-		return t.GetSpecVersion()
-	}
-	return p.svc.GetSpecVersion()
-}
-
 // withoutNeeded filters out the leaving tasks whose replacements are all behind a closed tunnel. The scheduler makes no
 // such assignment, but a tunnel may close afterward.
 func (p planner) withoutNeeded(leaving, placed []*clusterpb.Task) []*clusterpb.Task {
@@ -171,7 +140,9 @@ func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raft
 		needed := lifecycle.Serving(t) || lifecycle.Unready(t) && !assigned
 		// Stop t once its held replacement has a node, because a held task starts only after its predecessor has
 		// stopped.
-		awaited := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return hasNode(next) && slot.StandsBy(next, t) })
+		awaited := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool {
+			return hasNode(next) && slot.StandsBy(next, t) && !takeover.StartsFirst(p.svc, next, t, p.nodes.Node)
+		})
 		if serves || !needed || awaited || stopsAtOnce || noPlace && slot.Stopping(t, p.nodes.Node) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.reasonToLeave(t)))
 		}
@@ -191,6 +162,10 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 	}
 	changes := p.stopLeaving(leaving, nil)
 	if old := p.incumbent(leaving, stranded); old != nil {
+		hasFailed := lifecycle.EndedByItself(last.GetStatus().GetState()) && last.GetSpecVersion() == next.SpecVersion
+		if hasFailed && takeover.IsStateless(p.svc) { // last is an earlier replacement for old
+			return append(changes, restart.After(next, s, p.id, p.now)...)
+		}
 		t := next.Successor(p.id(), s, last, p.now)
 		t.Predecessor = old.GetId()
 		return append(changes, state.CreateTask(slot.HoldBack(t)))

@@ -1,10 +1,12 @@
 package fill
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/task/pacing"
+	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -14,23 +16,33 @@ import (
 
 // A stop request cannot be withdrawn, so the request is postponed for a task that might be able to stay. This applies
 // to a task on a down node, and to a task that has to leave its node and is the only writer of its storage. Such a
-// task keeps the desired state RUNNING and gets a standby. A standby is a held replacement that cannot start until
-// its predecessor is requested to stop (slot.MayFollow). Once the standby is assigned to a node, the old task is
-// stopped. If it turns out before then that the old task can stay, the standby is removed. Workers see only ordinary
-// desired states.
+// task keeps the desired state RUNNING and gets a standby, which is a held replacement. If the old task turns out to be
+// able to stay before the standby has a node, the standby is removed. Otherwise:
+//
+//   - The standby of a stateless task starts beside it (takeover.StartsFirst), and the old task is stopped once the new
+//     one serves. If the node returns first, the slot has duplicates, and deduplicate keeps the better one.
+//   - Any other task is stopped, and only then may its standby start (slot.MayFollow).
+//
+// Workers see only ordinary desired states.
 
-// returnGrace is how long a standby is kept after its predecessor's node returns. The delay is needed because a node
-// becomes ready before its task statuses are recorded. Until then, it is unknown whether the predecessor died in a
-// reboot.
+// returnGrace is how long the statuses of a returned node's tasks are in doubt. A node becomes ready before its task
+// statuses are recorded. Until then, it is unknown whether a task died in a reboot.
 const returnGrace = 3 * time.Second
 
-// isStranded reports whether a started task is on a down node and could stay if the node returns.
+// reasonRecalled is the reason for removing a replacement that is no longer needed.
+const reasonRecalled = "the task that it was to replace keeps running"
+
+// isStranded reports whether a started task is on a down node and could keep running if the node returns. A task that
+// has to leave the node could, if it moves start-first and its host was not shut down.
 func (p planner) isStranded(t *clusterpb.Task) bool {
 	n, ok := p.nodes.Node(t.GetNodeId())
-	return ok && lifecycle.Down(n) && t.GetStatus().GetState() >= lifecycle.Starting && !t.GetCanary() && p.reasonToLeave(t) == ""
+	if !ok || !lifecycle.Down(n) || t.GetStatus().GetState() < lifecycle.Starting || t.GetCanary() {
+		return false
+	}
+	return p.reasonToLeave(t) == "" || takeover.IsStateless(p.svc) && slot.Overlaps(p.svc) && !slot.Stopping(t, p.nodes.Node)
 }
 
-// incumbent returns the task that keeps running until its replacement is assigned, or nil.
+// incumbent returns the task that keeps running while the slot gets a standby, or nil.
 func (p planner) incumbent(leaving, stranded []*clusterpb.Task) *clusterpb.Task {
 	if len(stranded) > 0 {
 		return stranded[0]
@@ -43,15 +55,40 @@ func (p planner) incumbent(leaving, stranded []*clusterpb.Task) *clusterpb.Task 
 	return nil
 }
 
-// stopStranded stops the stranded tasks once another task of their slot has a node.
+// stopStranded stops the stranded tasks that another task of their slot has replaced.
 func (p planner) stopStranded(stranded, placed []*clusterpb.Task) (changes []*raftpb.Change) {
-	if !slices.ContainsFunc(placed, hasNode) {
-		return nil
-	}
 	for _, t := range stranded {
-		changes = append(changes, slot.Desire(t, lifecycle.Shutdown, slot.Lost(t, p.nodes.Node)))
+		if p.isReplaced(t, placed) {
+			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, slot.Lost(t, p.nodes.Node)))
+		}
 	}
 	return changes
+}
+
+// isReplaced reports whether a stranded task is no longer needed. A stateless task is needed until another task serves,
+// and any other task until another task has a node. So is a stateless task that did not serve and shares its slot only
+// with other versions: the rollout would otherwise wait for it instead of replacing it.
+func (p planner) isReplaced(t *clusterpb.Task, placed []*clusterpb.Task) bool {
+	hasOwnSuccessor := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return p.version(next) == p.version(t) })
+	if takeover.IsStateless(p.svc) && (lifecycle.Serving(t) || hasOwnSuccessor) {
+		return slices.ContainsFunc(placed, p.isKnownToServe)
+	}
+	return slices.ContainsFunc(placed, hasNode)
+}
+
+// isKnownToServe reports whether a task serves according to a status that is not in doubt.
+func (p planner) isKnownToServe(t *clusterpb.Task) bool {
+	_, hasReturned := p.returnedAt(t)
+	isInDoubt := hasReturned && p.graceLeft(t) > 0
+	return isHealthy(t) && slot.Lost(t, p.nodes.Node) == "" && !isInDoubt
+}
+
+// returnedAt returns when the node of a task last connected. ok is false if the node is down, or has been connected ever
+// since the task was created or began to run.
+func (p planner) returnedAt(t *clusterpb.Task) (at time.Time, ok bool) {
+	n, _ := p.nodes.Node(t.GetNodeId())
+	at = n.GetStatus().GetSince().AsTime()
+	return at, !lifecycle.Down(n) && at.After(cmp.Or(t.GetRunningAt(), t.GetCreatedAt()).AsTime())
 }
 
 // withoutStandby filters out each standby whose predecessor can stay. It also returns the changes that
@@ -62,7 +99,7 @@ func (p planner) withoutStandby(placed []*clusterpb.Task) (rest []*clusterpb.Tas
 		case i < 0, p.updatesSlot(t, placed[i]):
 			rest = append(rest, t)
 		case p.graceLeft(placed[i]) <= 0:
-			changes = append(changes, slot.Desire(t, lifecycle.Remove, "the task that it was to replace keeps running"))
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, reasonRecalled))
 		}
 	}
 	return rest, changes
@@ -90,14 +127,18 @@ func (p planner) graceLeft(t *clusterpb.Task) time.Duration {
 	return max(0, n.GetStatus().GetSince().AsTime().Add(returnGrace).Sub(p.now))
 }
 
-// nextGraceEnd returns the delay until one of the standbys among the tasks may be removed, or 0.
-func (p planner) nextGraceEnd(tasks []*clusterpb.Task, lookup func(id string) (*clusterpb.Task, bool)) (again time.Duration) {
-	for _, t := range tasks {
-		if t.GetDesired() != lifecycle.Ready {
+// nextGraceEnd returns the delay until the next grace period or probation ends in a slot with several tasks, or 0.
+func (p planner) nextGraceEnd(slots []slot.Slot) (again time.Duration) {
+	for _, s := range slots {
+		if len(s.Tasks) < 2 || p.marks.Marked(s.Number) {
 			continue
 		}
-		if old, ok := lookup(t.GetPredecessor()); ok && slot.StandsBy(t, old) {
-			again = sooner(again, p.graceLeft(old))
+		wanted := s.Wanted()
+		for _, t := range wanted {
+			again = sooner(again, p.graceLeft(t))
+			for _, other := range wanted {
+				again = sooner(again, p.probationLeft(t, other))
+			}
 		}
 	}
 	return again

@@ -9,5 +9,5 @@
 // created by the end of the delay. If the previous task could not be prepared, the desired state is PENDING instead,
 // so that no node retries before the delay ends. [Controller] raises the desired state to RUNNING after start_after.
 // If the task's hold field is set, the controller also waits until the predecessor has stopped, regardless of the
-// length of the predecessor's grace period.
+// length of the predecessor's grace period. It does not wait for a stateless predecessor whose node is down.
 package restart

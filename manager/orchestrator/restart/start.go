@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/manager/control"
+	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -39,6 +40,7 @@ func Controller() *control.Controller {
 
 // lookup is the part of the state that start reads.
 type lookup interface {
+	Service(id string) (*clusterpb.Service, bool)
 	Task(id string) (*clusterpb.Task, bool)
 	Node(id string) (*clusterpb.Node, bool)
 }
@@ -53,7 +55,8 @@ func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Dur
 		return restoreWaitReason(t), wait
 	}
 	if t.GetHold() {
-		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) {
+		svc, _ := s.Service(t.GetServiceId())
+		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) && !takeover.StartsFirst(svc, t, old, s.Node) {
 			if t.GetDesired() == lifecycle.Pending { // the predecessor may be waiting for t to be prepared
 				return slot.Desire(t, lifecycle.Ready, ""), 0
 			}

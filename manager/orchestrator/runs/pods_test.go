@@ -260,6 +260,23 @@ func TestTimeLimitsOfPods(t *testing.T) {
 	}
 }
 
+func TestExpiredPodStaysUntilItsReplacementServes(t *testing.T) {
+	for want, then := range map[string]func(*pods){
+		"A": (*pods).reconnect,
+		"a B": func(w *pods) {
+			w.EditNode("b", func(s *clusterpb.NodeSpec) { s.Availability = clusterpb.NodeSpec_AVAILABILITY_ACTIVE })
+		},
+	} {
+		w := newPods(t, deployment, stay(unreachable, "limit {}"))
+		w.EditNode("b", func(s *clusterpb.NodeSpec) { s.Availability = clusterpb.NodeSpec_AVAILABILITY_PAUSE })
+		w.pass(time.Hour)
+		w.disconnect()
+		w.expect(time.Hour, "A")
+		then(w)
+		w.expect(time.Minute, want)
+	}
+}
+
 func TestStatefulPodIsNeverDuplicated(t *testing.T) {
 	for _, release := range []func(*pods){(*pods).reconnect, (*pods).removeNode, func(w *pods) { w.taint("node.kubernetes.io/out-of-service") }} {
 		w := newPods(t, statefulSet)

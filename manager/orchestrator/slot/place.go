@@ -104,10 +104,11 @@ func HandsOver(svc *clusterpb.Service) bool {
 	return allowsOverlap(svc) && !requested && (spec.IsOrdered(svc.GetSpec()) || len(spec.SingleWriterStorage(svc.GetSpec())) > 0)
 }
 
-// StandsBy reports whether t is a held replacement for the task "old", and the old task has not been requested to stop
-// yet. A held task starts only after its predecessor has stopped.
+// StandsBy reports whether t is a replacement for the task "old" that is still held, and the old task has not been
+// requested to stop yet.
 func StandsBy(t, old *clusterpb.Task) bool {
-	return t.GetHold() && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
+	isHeld := t.GetHold() && t.GetDesired() < lifecycle.Running
+	return isHeld && t.GetPredecessor() == old.GetId() && lifecycle.Wanted(t) && lifecycle.Wanted(old) && old.GetNodeId() != ""
 }
 
 func allowsOverlap(svc *clusterpb.Service) bool {

@@ -28,6 +28,8 @@ const (
 	doubtfulSpec
 	crashed
 	failedInRollout
+	beingReplaced
+	unreachable
 	notListening
 	notServing
 )
@@ -88,10 +90,17 @@ func isStarting(s Slot, now time.Time) bool {
 	return starts && max(t.GetAttempt(), t.GetCrashStreak()) <= 1 && now.Sub(since.AsTime()) < startGrace
 }
 
-// outageOf returns the defect that keeps a slot from serving its clients now, or 0.
+// outageOf returns the defect that keeps a slot from serving its clients now or soon, or 0.
 func outageOf(s Slot, nodes Nodes) defects {
 	t := servingForGood(s, nodes)
-	if t == nil {
+	servesForNow := func(t *clusterpb.Task) bool { return lifecycle.Serving(t) && Lost(t, nodes) == "" }
+	switch {
+	case t != nil:
+	case slices.ContainsFunc(s.Tasks, servesForNow):
+		return beingReplaced
+	case s.Serving() != nil: // its node may return
+		return unreachable
+	default:
 		return notServing
 	}
 	c := pod.MainStatus(t.GetStatus())

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -48,10 +49,12 @@ func surplus(slots []Slot, keep uint32, nodes Nodes) (gone []Slot) {
 	return gone
 }
 
-// servingForGood returns the slot's serving task, unless that task is lost or is waiting for a replacement.
+// servingForGood returns a serving task of the slot that is neither lost nor waiting for a replacement, or nil.
 func servingForGood(s Slot, nodes Nodes) *clusterpb.Task {
-	if t := s.Serving(); t != nil && Lost(t, nodes) == "" && !StandsBy(s.Newest(), t) {
-		return t
+	for _, t := range s.Tasks {
+		if lifecycle.Serving(t) && Lost(t, nodes) == "" && !StandsBy(s.Newest(), t) {
+			return t
+		}
 	}
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/pacing"
+	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -43,7 +44,7 @@ func (p *planner) succeeds(s slot.Slot, t *clusterpb.Task, old []*clusterpb.Task
 	case slices.ContainsFunc(old, func(o *clusterpb.Task) bool { return slot.StandsBy(t, o) }):
 		// Stop-first. A rollout that failures have paused gives up no further serving task.
 		return !pacing.IsHalted(p.status) && t.GetStatus().GetState() == lifecycle.Ready && slot.Lost(t, p.nodes.Node) == ""
-	case !p.works(t), p.pausedByTraffic():
+	case !p.works(t), p.pausedByTraffic(), slot.Lost(t, p.nodes.Node) != "" && p.hasFallback(s):
 		return false
 	}
 	return p.replacesUnreachablePods(t, old) || p.canTakeOver(s, t)
@@ -83,16 +84,14 @@ func (p *planner) canTakeOver(s slot.Slot, t *clusterpb.Task) bool {
 // taskToKeep returns the outdated task that keeps running while its replacement is prepared or starts, or nil.
 func (p *planner) taskToKeep(s slot.Slot) *clusterpb.Task {
 	old := p.outdated(s)
-	kept := mostProven(withoutLost(old, p.nodes.Node))
+	kept, isPod := mostProven(withoutLost(old, p.nodes.Node)), pod.IsKubernetes(p.svc.GetSpec().GetTask())
 	switch {
 	case pacing.IsRecreated(p.svc):
 		return nil
-	case !pod.IsKubernetes(p.svc.GetSpec().GetTask()):
-		return kept
-	case !p.overlaps():
+	case isPod && !p.overlaps():
 		return nil // a strategy without a surge allows no additional pod
-	case kept == nil:
-		return mostProven(old) // a pod waits for its down node, which may return before the new pod works
+	case kept == nil && (isPod || takeover.IsStateless(p.svc)):
+		return mostProven(old) // its down node may return before the new task works
 	}
 	return kept
 }

@@ -1,0 +1,38 @@
+// Package takeover decides whether a task on a down node may run beside its replacement. The orchestrators that create,
+// start and stop replacements share these rules.
+//
+// A node that is marked down may only have lost its session. The replacement of a stateless task therefore starts
+// first, and the old task keeps its desired state until the replacement serves.
+package takeover
+
+import (
+	"cmp"
+
+	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/spec"
+)
+
+// IsStateless reports whether the tasks of a slot are interchangeable. They are not in a job, an ordered service, a
+// bare Pod or a service with a single writer. The update order does not matter, because a partitioned node keeps its
+// task running in either order.
+func IsStateless(svc *clusterpb.Service) bool {
+	s := svc.GetSpec()
+	return !spec.IsJob(s) && !spec.IsOrdered(s) && !kubepod.IsBare(svc) && len(spec.SingleWriterStorage(s)) == 0
+}
+
+// StartsFirst reports whether the held task t may start although its predecessor has not been requested to stop. It may
+// if the predecessor's node is down, or has returned and must give up the task anyway.
+func StartsFirst(svc *clusterpb.Service, t, old *clusterpb.Task, nodes slot.Nodes) bool {
+	isElsewhere := t.GetNodeId() != "" && t.GetNodeId() != old.GetNodeId()
+	if !isElsewhere || !slot.StandsBy(t, old) || !IsStateless(svc) {
+		return false
+	}
+	if n, _ := nodes(old.GetNodeId()); lifecycle.Down(n) {
+		return true
+	}
+	mustLeave := cmp.Or(slot.Drained(old, nodes), slot.Expelled(old, svc, nodes), slot.Misplaced(old, svc, nodes)) != ""
+	return mustLeave && slot.Overlaps(svc) && t.GetSpecVersion() == old.GetSpecVersion()
+}

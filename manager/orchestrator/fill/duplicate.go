@@ -1,0 +1,103 @@
+package fill
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/manager/internal/takeover"
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+)
+
+// maxProbation limits how long a returned node must stay up before the replacement of its task is removed.
+const maxProbation = time.Minute
+
+// deduplicate keeps the best task of each version and removes the duplicates. Duplicates exist after a down node has
+// returned, after a canceled drain, or after a proposal that was applied although it seemed to fail.
+func (p planner) deduplicate(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes []*raftpb.Change) {
+	best := make(map[uint64]*clusterpb.Task)
+	for _, t := range slices.Backward(tasks) { // the oldest wins a tie
+		if have, ok := best[p.version(t)]; !ok || compareProgress(t, have) > 0 {
+			best[p.version(t)] = t
+		}
+	}
+	for _, t := range tasks {
+		if winner := best[p.version(t)]; t == winner || p.isStillNeeded(t, winner) {
+			kept = append(kept, t)
+		} else {
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, "another task has its slot"))
+		}
+	}
+	return kept, changes
+}
+
+// compareProgress orders tasks by how close they are to serving.
+func compareProgress(a, b *clusterpb.Task) int {
+	rank := func(t *clusterpb.Task) int {
+		if isHealthy(t) {
+			return 1
+		}
+		return 0
+	}
+	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.GetStatus().GetState(), b.GetStatus().GetState()))
+}
+
+// isHealthy reports whether a task served and was not unhealthy at its last report.
+func isHealthy(t *clusterpb.Task) bool {
+	return lifecycle.Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
+}
+
+// isStillNeeded reports whether a duplicate stays for now, because the slot cannot rely on the winner yet. A winner that
+// runs without serving may be restarting after a reboot, or may never become ready again.
+func (p planner) isStillNeeded(duplicate, winner *clusterpb.Task) bool {
+	isAiling := winner.GetStatus().GetState() == lifecycle.Running && !isHealthy(winner)
+	return (isAiling || p.probationLeft(winner, duplicate) > 0) && hasNode(duplicate) && takeover.IsStateless(p.svc)
+}
+
+// probationLeft returns how much longer the returned node of t must stay up before a duplicate of t is removed. The node
+// must stay up for longer than it was away, which is the age of the replacement at the return. Otherwise a node that is
+// down most of the time would cancel each replacement of a task that starts slowly.
+func (p planner) probationLeft(t, duplicate *clusterpb.Task) time.Duration {
+	returned, ok := p.returnedAt(t)
+	if !ok {
+		return 0
+	}
+	probation := returnGrace
+	if away := returned.Sub(duplicate.GetCreatedAt().AsTime()); away > 0 && lifecycle.NewestFirst(duplicate, t) < 0 {
+		probation = min(2*returnGrace+away, maxProbation) // a node is marked down only one lease after it has left
+	}
+	return returned.Add(probation).Sub(p.now)
+}
+
+// version returns the key that identifies duplicate tasks. All up-to-date tasks share one key,
+// whichever spec they were created from.
+func (p planner) version(t *clusterpb.Task) uint64 {
+	if p.dates.OutOfDate(t) {
+		return t.GetSpecVersion()
+	}
+	return p.svc.GetSpecVersion()
+}
+
+// removeFailedReplacements removes the replacements that a task has outlived, once its node is back. Otherwise the
+// restart policy would treat the newest of them as the slot's last attempt.
+func (p planner) removeFailedReplacements(s slot.Slot) (changes []*raftpb.Change) {
+	wanted := s.Wanted()
+	if len(wanted) != 1 || !p.isKnownToServe(wanted[0]) {
+		return nil
+	}
+	survivor := wanted[0]
+	_, hasReturned := p.returnedAt(survivor)
+	mayStay := hasReturned && p.reasonToLeave(survivor) == ""
+	if !mayStay || !takeover.IsStateless(p.svc) {
+		return nil
+	}
+	for _, t := range s.Tasks[:slices.Index(s.Tasks, survivor)] {
+		if t.GetDesired() == lifecycle.Shutdown && t.GetSpecVersion() == survivor.GetSpecVersion() {
+			changes = append(changes, slot.Desire(t, lifecycle.Remove, reasonRecalled))
+		}
+	}
+	return changes
+}

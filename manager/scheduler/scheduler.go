@@ -46,11 +46,15 @@ func newController(start coldStart) *control.Controller {
 			if left > 0 { // a task that is bound to its node gains nothing by waiting
 				groups = slices.DeleteFunc(groups, func(g *group) bool { return !g.global && !g.resumes })
 			}
+			groups, awaited := withoutAwaited(s, groups, now)
 			changes, again := plan(s, groups, cache, passLimit(s, groups), now)
-			return changes, min(cmp.Or(again, left), cmp.Or(left, again))
+			return changes, sooner(again, sooner(left, awaited))
 		},
 	}
 }
+
+// sooner returns the shorter of two delays, of which 0 means none.
+func sooner(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // caches is what the scheduler keeps between passes.
 type caches struct {

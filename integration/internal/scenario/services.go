@@ -50,6 +50,12 @@ func SlowImage() executortest.Behaviour {
 	return executortest.Behaviour{PrepareDelay: 300 * time.Millisecond, StartDelay: 200 * time.Millisecond, StopDelay: 400 * time.Millisecond}
 }
 
+// StartsAfter returns the behavior of an image whose health check begins to pass after a delay.
+func StartsAfter(delay time.Duration) executortest.Behaviour {
+	check := &clusterpb.HealthCheck{Test: []string{"CMD", "check"}, StartPeriod: Seconds(2 * delay.Seconds()), StartInterval: Seconds(1)}
+	return executortest.Behaviour{Health: check, HealthyAfter: delay}
+}
+
 // Exit returns a process exit with the given code.
 func Exit(code int32) executor.Exit { return executor.Exit{Code: code} }
 

@@ -2,7 +2,8 @@
 // and what a seed determines. It has four kinds of random schedule.
 //
 // TestSchedules and TestSchedulesWithDatabase inject faults into processes, disks, links and clocks while clients read
-// and write, and check that the responses are linearizable.
+// and write, and check that the responses are linearizable. Some faults last about as long as a node's lease, and must
+// not cost a service that starts slowly its last serving task.
 //
 // TestBulkStackSchedules (shop_*test.go) disturbs the image updates of a stack, and checks its rows and versions.
 //

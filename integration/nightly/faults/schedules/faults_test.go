@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/scenario"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
@@ -53,6 +54,11 @@ var faults = []fault{
 	{"very short terms", func(s step) { shortTerms(s) }},
 
 	{"isolation", func(s step) { s.Isolate(s.node) }},
+	{"short isolation", func(s step) { s.isolateBriefly(s.node) }},
+	{"short isolation of a slow task", func(s step) {
+		hosts := func(n *cluster.Node) bool { return len(scenario.ServingTaskIDs(s.Cluster, slowWorkload, n)) > 0 }
+		s.isolateBriefly(pickWhere(s.rand, s.nodes, func(n *cluster.Node) bool { return s.State() != nil && hosts(n) }))
+	}},
 	{"outbound traffic dropped", func(s step) { cut(s.node, s.nodes...) }},
 	{"inbound traffic dropped", func(s step) {
 		for _, n := range s.nodes {
@@ -105,6 +111,13 @@ func condition(edit func(*cluster.Condition, *rand.Rand)) func(step) {
 
 func cut(from *cluster.Node, to ...*cluster.Node) {
 	from.Faults.Set(func(c *cluster.Condition) { c.Unreached = append(c.Unreached, to...) })
+}
+
+// isolateBriefly cuts a node off for 2 to 8 s, which is around the length of its lease.
+func (s step) isolateBriefly(n *cluster.Node) {
+	s.Isolate(n)
+	time.Sleep(2*time.Second + upTo(s.rand, 6*time.Second))
+	s.Heal(n)
 }
 
 // changeMembership promotes a worker. If there is no worker, it demotes the step's node.

@@ -212,7 +212,7 @@ func (s *stateful) run(r *rand.Rand) error {
 	// Omit membership changes, because the database needs its workers. Omit scaling and releases, because the model treats
 	// every container as a database server.
 	general := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
-		return f.name == "membership change" || f.name == "scaling" || f.name == "release"
+		return f.name == "membership change" || f.name == "scaling" || f.name == "release" || f.name == "short isolation of a slow task"
 	})
 	aimed := slices.Concat(s.faults(), s.faults())
 	r.Shuffle(len(aimed), func(i, j int) { aimed[i], aimed[j] = aimed[j], aimed[i] })

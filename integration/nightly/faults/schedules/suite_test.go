@@ -14,7 +14,10 @@ import (
 	"testing"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/scenario"
 	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
 )
 
 // schedulesPerCluster is large enough that each cluster gets every kind of fault.
@@ -59,6 +62,9 @@ func runCluster(t *testing.T, seed uint64, sum *totals) {
 	withTrial(t, cfg, func(tr *trial) {
 		defer sum.add(tr)
 		tr.CreateService(workload, 2)
+		tr.Script(slowWorkload, scenario.StartsAfter(slowStart))
+		tr.CreateService(slowWorkload, 1, func(s *clusterpb.ServiceSpec) { pod.Main(s.GetTask()).Image = slowWorkload })
+		tr.Eventually("the slow task", func() bool { return len(tr.Serving(slowWorkload)) == 1 })
 		for i := range schedulesPerCluster {
 			if err := tr.schedule(r); err != nil {
 				tr.T().Errorf("schedule %d: %v", i+1, err)

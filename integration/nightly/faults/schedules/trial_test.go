@@ -20,6 +20,9 @@ const (
 	writesPerStep    = 3
 	// workload is the service whose tasks must be running once the cluster is repaired.
 	workload = "web"
+	// slowWorkload is a service with a single replica that needs slowStart to start.
+	slowWorkload = "slow"
+	slowStart    = 25 * time.Second
 	// recoveryTimeout limits how long a repaired cluster may take to recover fully.
 	recoveryTimeout = time.Minute
 )
@@ -131,7 +134,7 @@ func (tr *trial) replicated() error {
 	return nil
 }
 
-// converged returns nil once all nodes are ready in their desired roles and the workload is
+// converged returns nil once all nodes are ready in their desired roles and the workloads are
 // running.
 func (tr *trial) converged() error {
 	for n := range tr.State().Nodes() {
@@ -144,8 +147,10 @@ func (tr *trial) converged() error {
 			return fmt.Errorf("%s did not become a %s", machine.Name, desiredRole)
 		}
 	}
-	if got, want := len(tr.Serving(workload)), tr.Service(workload).GetSpec().GetReplicated().GetReplicas(); got != int(want) {
-		return fmt.Errorf("%d of %d replicas are serving", got, want)
+	for _, name := range []string{workload, slowWorkload} { // a service that was not created has no replicas
+		if got, want := len(tr.Serving(name)), tr.Service(name).GetSpec().GetReplicated().GetReplicas(); got != int(want) {
+			return fmt.Errorf("%d of %d replicas of %s are serving", got, want, name)
+		}
 	}
 	return tr.replicated()
 }

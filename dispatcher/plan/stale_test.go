@@ -56,7 +56,11 @@ func TestDownNodeStaysInTheMesh(t *testing.T) {
 		}
 	}
 	expect("its task is the last one", " | n1[10.0.0.1] | ", currentNodeIs("n1", nodeDown))
-	expect("a successor serves", " | n2[10.0.0.2] | 80=t2", runsOn("t2", "n2", "10.0.0.2")...)
+	listens := func(silentPorts ...uint32) *raftpb.Change {
+		return state.ObserveTask("t2", &clusterpb.TaskStatus{State: lifecycle.Running, Containers: []*clusterpb.ContainerStatus{{SilentPorts: silentPorts}}})
+	}
+	expect("a successor does not listen yet", " | n2[10.0.0.2] | ", append(runsOn("t2", "n2", "10.0.0.2"), listens(80))...)
+	expect("it listens", " |  | 80=t2", listens())
 	expect("the successor's node is down too", " | n2[10.0.0.2] | 80=t1+t2", currentNodeIs("n2", nodeDown))
 	expect("it returns", " | n2[10.0.0.2] | 80=t2", currentNodeIs("n2", nodeReady))
 	expect("the task is given up", " | n1[] | ", state.SetDesired("t1", lifecycle.Shutdown, ""))

@@ -21,10 +21,10 @@ const (
 	preferred rank = iota
 	// withdrawn tasks have failed the traffic check, or are warming up.
 	withdrawn
-	// silent tasks do not listen. If all tasks are, the first to listen must not have to wait for its node's report.
-	silent
 	// suspected tasks were serving when their node was marked down. Each node decides whether they still respond.
 	suspected
+	// silent tasks do not listen. If all tasks are, the first to listen must not have to wait for its node's report.
+	silent
 )
 
 // steering ranks the tasks of one service.
@@ -46,7 +46,7 @@ func newSteering(v View, svc *clusterpb.Service) *steering {
 		s.isWithdrawn = func(*clusterpb.Task) bool { return false }
 	}
 	s.best = sync.OnceValue(func() rank {
-		best := suspected
+		best := silent
 		for t := range v.TasksOf(svc.GetId()) {
 			if n, _ := v.Node(t.GetNodeId()); s.isEligible(t, n) {
 				best = min(best, s.overall(t))
@@ -89,10 +89,10 @@ func (s *steering) onPort(t *clusterpb.Task, target uint32, isTCP bool) rank {
 
 func (s *steering) rankOf(t *clusterpb.Task, isSilent bool) rank {
 	switch n, _ := s.view.Node(t.GetNodeId()); {
-	case lifecycle.Down(n):
-		return suspected
 	case isSilent && (listening.IsChecked(s.svc.GetSpec()) || listening.Stopped(t)):
 		return silent
+	case lifecycle.Down(n):
+		return suspected
 	case s.isWithdrawn(t):
 		return withdrawn
 	}

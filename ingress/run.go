@@ -229,12 +229,12 @@ func (p *Plane) applyKernel(ctx context.Context, k *kernel.Handle, w *Want, full
 	if err != nil {
 		return attachErr, err
 	}
-	hasReturned := p.knownWant != nil && p.knownWant.Leaderless && !w.Leaderless
+	wasLeaderless := p.knownWant != nil && p.knownWant.Leaderless
 	p.known, p.knownWant, p.knownFacts = s.known, w, f
 	p.holder.Replace(plan.HeldDestinations(s.oldWant), plan.HeldDestinations(s.newWant))
 	if s.oldWant == nil || flows.MayBeStale(s.have, s.want, s.tables) {
 		err = flows.DeleteStale(k, s.oldWant, func() *Want { return s.newWant })
-		if hasReturned {
+		if wasLeaderless {
 			err = errors.Join(err, flows.DeleteUnanswered(w))
 		}
 	}

@@ -12,8 +12,9 @@ import (
 )
 
 // DeleteUnanswered deletes the entries of the TCP connection attempts that were balanced to a task and have had no
-// response, so that their retransmissions are balanced again. A node calls it when it has missed updates, because such a
-// task's address may have another owner by then. It operates in the network namespace of the calling thread.
+// response, so that their retransmissions are balanced again. A node calls it when endpoints change during or after a
+// time without a leader. The task's address is then still routed, although its host may be dead or it may have another
+// owner. It operates in the network namespace of the calling thread.
 func DeleteUnanswered(w *desired.Want) error {
 	c, err := conntrack.Dial()
 	if err != nil {

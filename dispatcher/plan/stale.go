@@ -44,12 +44,10 @@ func isRetired(t *clusterpb.Task, n *clusterpb.Node) bool {
 
 // markStale completes the entry of a peer that may have no session.
 func markStale(v View, n *clusterpb.Node, p *dispatchpb.Peer) {
-	status := n.GetStatus()
-	isStale := lifecycle.Down(n) || status.GetState() == clusterpb.NodeStatus_STATE_DISCONNECTED
-	if !isStale || !staysWhileStale(v, n) {
+	if lifecycle.Connected(n) || !staysWhileStale(v, n) {
 		return
 	}
-	p.StaleSince = timestamppb.New(status.GetSince().AsTime().Add(-status.GetSilence().AsDuration()))
+	p.StaleSince = n.GetStatus().GetStaleSince()
 	if !lifecycle.Down(n) {
 		return
 	}

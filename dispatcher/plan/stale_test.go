@@ -100,12 +100,15 @@ func TestStalePeerHasTheStartOfItsSilence(t *testing.T) {
 	w, at := newStaleWorld(t), time.Unix(900, 0)
 	for _, status := range []*clusterpb.NodeStatus{
 		{State: nodeDisconnected, Since: timestamppb.New(at)},
-		{State: nodeDown, Since: timestamppb.New(at.Add(30 * time.Second)), Silence: durationpb.New(30 * time.Second)},
+		{State: nodeDown, Since: timestamppb.New(at.Add(30 * time.Second)), Silence: durationpb.New(6 * time.Second)}, // by a new leader
+		{State: nodeReady},
+		{State: nodeDown, Since: timestamppb.New(at.Add(3 * time.Second)), Silence: durationpb.New(3 * time.Second)},
 	} {
 		w.apply(state.ObserveNode(&raftpb.ObserveNode{Id: "n1", Status: status}))
 		w.send("n3")
-		if got := w.received["n3"].peers["n1"].GetStaleSince().AsTime(); !got.Equal(at) {
-			t.Errorf("%s: stale since %s, want %s", status.GetState(), got, at)
+		got, isStale := w.received["n3"].peers["n1"].GetStaleSince(), status.GetState() != nodeReady
+		if (got != nil) != isStale || isStale && !got.AsTime().Equal(at) {
+			t.Errorf("%s: stale since %v, want %s if it has no session", status.GetState(), got, at)
 		}
 	}
 }

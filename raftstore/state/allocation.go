@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -18,6 +19,17 @@ func (tx *tx) allocationTime() *timestamppb.Timestamp {
 		return nil
 	}
 	return tx.stamp
+}
+
+// withStaleSince returns a node's next status with the start of the node's absence, if the node has no session.
+func (tx *tx) withStaleSince(old, next *clusterpb.NodeStatus) *clusterpb.NodeStatus {
+	isStale := next.GetState() == clusterpb.NodeStatus_STATE_DOWN || next.GetState() == clusterpb.NodeStatus_STATE_DISCONNECTED
+	if !isStale || !feature.StaleNodes.In(tx.cluster.one()) {
+		return next
+	}
+	next = shallow(next)
+	next.StaleSince = cmp.Or(old.GetStaleSince(), timestamppb.New(next.GetSince().AsTime().Add(-next.GetSilence().AsDuration())))
+	return next
 }
 
 func shiftAllocations(old []*clusterpb.Attachment, by time.Duration) (shifted []*clusterpb.Attachment) {

@@ -53,7 +53,7 @@ func nodeKind() *kind[*clusterpb.Node] {
 			n := shallow(old)
 			if n.GetStatus() != nil {
 				n.Status = shallow(n.GetStatus())
-				shiftBack(by, &n.Status.Since)
+				shiftBack(by, &n.Status.Since, &n.Status.StaleSince)
 			}
 			n.Endpoints = shiftEndpoints(n.GetEndpoints(), by)
 			n.TaintedAt = maps.Clone(n.GetTaintedAt())
@@ -202,7 +202,7 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 		n.Description = o.GetDescription()
 	}
 	if o.GetStatus() != nil {
-		n.Status = tx.nodeStatus(old.GetStatus(), o.GetStatus())
+		n.Status = tx.withStaleSince(old.GetStatus(), tx.nodeStatus(old.GetStatus(), o.GetStatus()))
 	}
 	if o.GetImages() != nil {
 		n.Images = o.GetImages().GetImages()

@@ -948,7 +948,10 @@ type NodeStatus struct {
 	// silence is how long the leader had been waiting for a heartbeat when it marked the node down.
 	Silence *durationpb.Duration `protobuf:"bytes,20,opt,name=silence,proto3" json:"silence,omitempty"`
 	// announced is true if a disconnected or down node has announced the stop of its daemon.
-	Announced     bool `protobuf:"varint,21,opt,name=announced,proto3" json:"announced,omitempty"`
+	Announced bool `protobuf:"varint,21,opt,name=announced,proto3" json:"announced,omitempty"`
+	// stale_since is when a leader last received a message from a disconnected or down node. Unlike silence, it survives
+	// a change of the leader. Set by the state machine.
+	StaleSince    *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=stale_since,json=staleSince,proto3" json:"stale_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1030,6 +1033,13 @@ func (x *NodeStatus) GetAnnounced() bool {
 		return x.Announced
 	}
 	return false
+}
+
+func (x *NodeStatus) GetStaleSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StaleSince
+	}
+	return nil
 }
 
 // NodeImage is an image in a node's content store.
@@ -1304,7 +1314,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x13handles_stale_peers\x18\xa0\x06 \x01(\bB\x04\xe0\xf9\x18\aR\x11handlesStalePeers\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x99\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x03\n" +
 	"\n" +
 	"NodeStatus\x122\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1c.cluster.v1.NodeStatus.StateR\x05state\x12\x18\n" +
@@ -1313,7 +1323,9 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x04addr\x18\x04 \x01(\tR\x04addr\x12\x1a\n" +
 	"\binstance\x18\x05 \x01(\tR\binstance\x129\n" +
 	"\asilence\x18\x14 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x05R\asilence\x12\"\n" +
-	"\tannounced\x18\x15 \x01(\bB\x04\xe0\xf9\x18\x05R\tannounced\"|\n" +
+	"\tannounced\x18\x15 \x01(\bB\x04\xe0\xf9\x18\x05R\tannounced\x12A\n" +
+	"\vstale_since\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\n" +
+	"staleSince\"|\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_UNKNOWN\x10\x01\x12\x0e\n" +
@@ -1406,14 +1418,15 @@ var file_cluster_v1_node_proto_depIdxs = []int32{
 	2,  // 19: cluster.v1.NodeStatus.state:type_name -> cluster.v1.NodeStatus.State
 	14, // 20: cluster.v1.NodeStatus.since:type_name -> google.protobuf.Timestamp
 	19, // 21: cluster.v1.NodeStatus.silence:type_name -> google.protobuf.Duration
-	16, // 22: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
-	9,  // 23: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
-	14, // 24: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	14, // 22: cluster.v1.NodeStatus.stale_since:type_name -> google.protobuf.Timestamp
+	16, // 23: cluster.v1.NodeImage.platforms:type_name -> cluster.v1.Platform
+	9,  // 24: cluster.v1.ImageTag.image:type_name -> cluster.v1.NodeImage
+	14, // 25: cluster.v1.Node.TaintedAtEntry.value:type_name -> google.protobuf.Timestamp
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_node_proto_init() }

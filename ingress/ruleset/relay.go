@@ -1,6 +1,7 @@
 package ruleset
 
 import (
+	"encoding/binary"
 	"net/netip"
 	"slices"
 	"time"
@@ -113,6 +114,7 @@ func acceptSignals(f family, n Names) []Rule {
 			&expr.Dynset{SrcRegKey: reg(0), SrcRegData: reg(1), SetName: relayAddr, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		}),
 		rule(f.nft, "accept notice that this node is down", is(reserved.Notice), []expr.Any{
+			sourceMAC(), in(silentNodes, true),
 			loadFamily(0), &expr.Dynset{SrcRegKey: reg(0), SetName: markedDown, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		}),
 	}
@@ -142,11 +144,11 @@ func toTunnelPort(f family, n Names, port uint16) []expr.Any {
 // hasProxyRules reports whether the table has the rules for the HTTP proxy, which uses only IPv4 between nodes.
 func hasProxyRules(f family, n Names) bool { return n.Proxy && f.nft == nftables.TableFamilyIPv4 }
 
-// toProxy translates the destination port to that of the local HTTP proxy, which the host's firewall admits.
+// toProxy translates the destination port to the local proxy's HTTPS port, which the host's firewall admits.
 func toProxy(f family) []expr.Any {
-	const httpPort = 80
+	const httpsPort = 443
 	return []expr.Any{
-		f.addr(true, 0), &expr.Immediate{Register: reg(1), Data: []byte{0, httpPort}},
+		f.addr(true, 0), &expr.Immediate{Register: reg(1), Data: binary.BigEndian.AppendUint16(nil, httpsPort)},
 		&expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0), RegProtoMin: reg(1), Specified: true},
 	}
 }
@@ -180,9 +182,8 @@ func serveProxyRelay(f family, n Names) []Rule {
 // It also drops external packets that pose as another node's proxy.
 func protectTunnelAddr(f family, n Names) []Rule {
 	untranslated := []expr.Any{&expr.Ct{Key: expr.CtKeySTATUS, Register: reg(0)}, and(ctDNAT), match(expr.CmpOpEq, native(0))}
-	notICMP := []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(0)}, match(expr.CmpOpNeq, []byte{f.icmpProtocol()})}
 	isNew := slices.Concat(n.toTunnel(f), ctAny(expr.CtKeySTATE, ctNew))
-	return append(reject(f, "port is not published", isNew, n.fromNodes(), untranslated, notICMP),
+	return append(reject(f, "port is not published", isNew, n.fromNodes(), untranslated, f.notICMP()),
 		rule(f.nft, "drop external packet to tunnel address", isNew, n.notFromNodes(), iifNot(n.Tasks), iifNot("lo"), counter(), verdict(expr.VerdictDrop)))
 }
 
@@ -239,9 +240,10 @@ func (n Names) toTunnel(f family) []expr.Any {
 	return []expr.Any{f.addr(true, 0), match(expr.CmpOpEq, own.AsSlice())}
 }
 
-func (f family) icmpProtocol() byte {
+func (f family) notICMP() []expr.Any {
+	icmp := byte(unix.IPPROTO_ICMP)
 	if f.nft == nftables.TableFamilyIPv6 {
-		return unix.IPPROTO_ICMPV6
+		icmp = unix.IPPROTO_ICMPV6
 	}
-	return unix.IPPROTO_ICMP
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: reg(0)}, match(expr.CmpOpNeq, []byte{icmp})}
 }

@@ -56,6 +56,9 @@ type backend struct {
 	recent           recentRequests
 	// dashboard is set if the backend is a manager's dashboard.
 	dashboard atomic.Pointer[dashboardHost]
+	// isRelay is set if the backend is another node's proxy. It gets no TLS server name, because it may have no certificate
+	// for the request's host.
+	isRelay bool
 }
 
 // dashboardHost is the host of the dashboard's route. certificate is nil until the host has one.
@@ -103,6 +106,8 @@ func (b *backend) roundTrip(r *http.Request) (*http.Response, error) {
 		pool = &b.once
 	}
 	switch {
+	case b.isRelay:
+		r.URL.Scheme = "https"
 	case b.protocol == clusterpb.Route_PROTOCOL_HTTPS:
 		// The URL's host is sent as the TLS server name. dial ignores it.
 		r.URL.Scheme, r.URL.Host = "https", cmp.Or(hostName(r.Host), b.authority)
@@ -144,6 +149,9 @@ func (b *backend) newTransport(pool *atomic.Pointer[http.Transport]) *http.Trans
 	}
 	if host := b.dashboard.Load(); host != nil {
 		t.TLSClientConfig = dashtls.ClientConfig(host.name, b.dashboardCertificate)
+	}
+	if b.isRelay { // a connection stays with its manager, which may fail while another takes over
+		t.HTTP2 = &http.HTTP2Config{SendPingTimeout: relayPingInterval, PingTimeout: relayPingTimeout}
 	}
 	limitDeliveries(t)
 	return t

@@ -67,7 +67,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.out = recorder{ResponseWriter: w, multiplexed: r.ProtoMajor > 1}
 	// Use defer, because ReverseProxy panics if the task aborts its response.
 	defer x.finish(r.Context())
-	x.dispatch(t.relay) //nolint:contextcheck // x.in has the context
+	x.dispatch(t) //nolint:contextcheck // x.in has the context
 	x.returned = true
 }
 

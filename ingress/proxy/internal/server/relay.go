@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/internal/route/dashroute"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 	relayHeader = "Muster-Relayed-For"
 	// relayDialTimeout limits how long a request waits for the test of a relay that does not respond.
 	relayDialTimeout = 700 * time.Millisecond
+	// relayPingInterval and relayPingTimeout detect a connection to a dead relay.
+	relayPingInterval, relayPingTimeout = time.Second, 5 * time.Second
 )
 
 // relayState is the result of a test connection to the relay.
@@ -34,14 +37,10 @@ const (
 
 // lifetime returns how long the result of a test is used. The test is cheap if there is no relay.
 func (s relayState) lifetime() time.Duration {
-	switch s {
-	case relayWorks:
-		return time.Second
-	case relayHangs:
-		return 3 * time.Second
-	default:
+	if s == noRelay {
 		return 100 * time.Millisecond
 	}
+	return time.Second
 }
 
 // relay is the proxy of a manager, which serves this node's requests while this node's table may be outdated. The kernel
@@ -66,32 +65,54 @@ func newRelay(index uint32, previous *relay) *relay {
 	case previous != nil && previous.tunnel == tunnel:
 		return previous
 	default:
-		return &relay{tunnel: tunnel, backend: newBackend(backendKey{addr: netip.AddrPortFrom(tunnel, reserved.ProxyRelayPort)})}
+		return relayAt(tunnel)
 	}
 }
 
-// state tests the relay, unless a recent result is available. r may be nil.
+func relayAt(tunnel netip.Addr) *relay {
+	b := newBackend(backendKey{addr: netip.AddrPortFrom(tunnel, reserved.ProxyRelayPort)})
+	b.isRelay = true
+	return &relay{tunnel: tunnel, backend: b}
+}
+
+// state tests the relay, unless a recent result is available. Only the first test of a relay that hangs delays
+// requests. r may be nil.
 func (r *relay) state(ctx context.Context) relayState {
 	if r == nil {
 		return noRelay
 	}
-	if t := r.last.Load(); t != nil && time.Now().Before(t.until) {
-		return t.state
+	last := r.last.Load()
+	switch {
+	case last.isRecent():
+		return last.state
+	case last != nil && last.state == relayHangs:
+		if r.testing.TryLock() {
+			go r.testAndUnlock(ctx)
+		}
+		return relayHangs
 	}
 	r.testing.Lock()
+	return r.testAndUnlock(ctx)
+}
+
+// testAndUnlock tests the relay, unless another request has just done so. The caller has locked r.testing.
+func (r *relay) testAndUnlock(ctx context.Context) relayState {
 	defer r.testing.Unlock()
-	if t := r.last.Load(); t != nil && time.Now().Before(t.until) {
-		return t.state
+	if last := r.last.Load(); last.isRecent() {
+		return last.state
 	}
-	state := noRelay
-	if err := r.dial(ctx, reserved.ProxyRelayPort); err == nil {
+	state := relayHangs
+	switch err := r.dial(ctx, reserved.ProxyRelayPort); {
+	case err == nil:
 		state = relayWorks
-	} else if !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.EADDRNOTAVAIL) {
-		state = relayHangs
+	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.EADDRNOTAVAIL):
+		state = noRelay
 	}
 	r.last.Store(&relayTest{state, time.Now().Add(state.lifetime())})
 	return state
 }
+
+func (t *relayTest) isRecent() bool { return t != nil && time.Now().Before(t.until) }
 
 // dial tests whether a port of the tunnel address accepts connections. Other requests share the result, so it ignores the
 // cancellation of ctx.
@@ -137,9 +158,9 @@ func (x *exchange) acceptRelayed(r *relay) bool {
 }
 
 // dispatch serves the request from the table, or passes it to the relay. A request is relayed at most once.
-func (x *exchange) dispatch(r *relay) {
-	isWellFormed := x.in.Method != http.MethodConnect && x.in.URL.Opaque == "" && isAuthority(x.in.Host)
-	if x.acceptRelayed(r) || !isWellFormed || r.state(x.in.Context()) != relayWorks {
+func (x *exchange) dispatch(t *table) {
+	r := t.relay
+	if x.acceptRelayed(r) || r.state(x.in.Context()) != relayWorks || !x.isRelayable(t) {
 		x.serve()
 		return
 	}
@@ -162,6 +183,13 @@ func (x *exchange) dispatch(r *relay) {
 		},
 	}
 	proxy.ServeHTTP(&x.out, x.in)
+}
+
+// isRelayable reports whether the request is well-formed and not for the dashboard, whose backends are authenticated.
+func (x *exchange) isRelayable(t *table) bool {
+	own := t.route(x.name, x.path())
+	isForDashboard := own != nil && own.serviceID == dashroute.Owner
+	return x.in.Method != http.MethodConnect && x.in.URL.Opaque == "" && isAuthority(x.in.Host) && !isForDashboard
 }
 
 // rewriteForRelay leaves the request as the client sent it.

@@ -63,9 +63,8 @@ type staleProxy struct {
 func newStaleProxy(t *testing.T) staleProxy {
 	t.Helper()
 	h := newVersionHandler(t, staleIndex, "old")
-	r := h.table.Load().relay
-	r.tunnel = netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(255)), byte(rand.IntN(256)), 1})
-	r.backend = newBackend(backendKey{addr: netip.AddrPortFrom(r.tunnel, reserved.ProxyRelayPort)})
+	r := relayAt(netip.AddrFrom4([4]byte{127, byte(1 + rand.IntN(255)), byte(rand.IntN(256)), 1}))
+	h.table.Load().relay = r
 	return staleProxy{h, t, r}
 }
 
@@ -75,8 +74,8 @@ func (p staleProxy) open(port uint16, h http.Handler) *httptest.Server {
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout}}
-	s.Start()
+	s := &httptest.Server{Listener: l, Config: &http.Server{Handler: h, ReadHeaderTimeout: headerTimeout, ErrorLog: quiet}, EnableHTTP2: true}
+	s.StartTLS()
 	p.t.Cleanup(s.Close)
 	p.relay.last.Store(nil)
 	return s

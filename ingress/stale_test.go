@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -318,6 +319,7 @@ func TestStaleNodeReachesNoNewOwner(t *testing.T) {
 			l.edit = func(_ *Want, n *Node) { n.Silent = true }
 			l.update()
 			expectRefused()
+			l.expect(from, l.hostAddrs(101), 8111, "refused")
 
 			l.edit = func(w *Want, n *Node) { // the addresses move to the manager
 				if w.Self.Index == l.nodes[worker].Index {
@@ -387,7 +389,7 @@ func TestProxyFindsItsRelay(t *testing.T) {
 		if err := n.plane.apply(t.Context(), false); err != nil {
 			t.Fatal(err)
 		}
-		l.serve(n.netns, n.ID)
+		l.serveOn(n.netns, n.ID, 443)
 	}
 	own, netns := reserved.Tunnel4(l.nodes[stale].Index), l.nodes[stale].netns
 	get := func(port uint16) string { return l.get(netns, "tcp", netip.AddrPortFrom(own, port).String()) }
@@ -408,7 +410,7 @@ func TestProxyFindsItsRelay(t *testing.T) {
 	l.ip(l.client, "route add %s via %s src %s", own, l.addr4(103), reserved.Tunnel4(77))
 	l.ip(netns, "route add default via %s", l.addr4(1))
 	l.timeout = time.Second
-	if got := l.get(l.client, "tcp", netip.AddrPortFrom(own, 80).String()); got != "timeout" {
+	if got := l.get(l.client, "tcp", netip.AddrPortFrom(own, 443).String()); got != "timeout" {
 		t.Errorf("from outside to the tunnel address: %q", got)
 	}
 }
@@ -459,4 +461,53 @@ func TestReturningNodeBalancesAttemptsAgain(t *testing.T) {
 	if got := <-response; !strings.HasPrefix(got, "new saw") {
 		t.Errorf("got %q, want a response from the current endpoint", got)
 	}
+}
+
+// TestRelayedFlowsEnd checks that a node which has returned does not depend on its former relay for good.
+func TestRelayedFlowsEnd(t *testing.T) {
+	t.Parallel()
+	l := newStaleLab(t, "plain")
+	l.update()
+	stop := l.offer()
+	conns := make(map[string][]net.Conn)
+	for _, protocol := range []string{"tcp", "udp"} {
+		for from, to := range map[string]netip.AddrPort{
+			l.client: netip.AddrPortFrom(l.addr4(103), 8111), l.netnsOf(l.caller): netip.AddrPortFrom(l.virtual[0], 80),
+		} {
+			c, err := l.dial(from, protocol, to.String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			conns[protocol] = append(conns[protocol], c)
+		}
+	}
+	expect := func(step, protocol string, works bool) {
+		t.Helper()
+		for _, c := range conns[protocol] {
+			if got, err := l.request(c); (err == nil) != works || err != nil && describeError(err) == "timeout" {
+				t.Errorf("%s, %s to %s: %q, %v", step, protocol, c.RemoteAddr(), got, err)
+			}
+		}
+	}
+	expect("relayed", "udp", true)
+	stop()
+	l.await("the end of the offer", func() bool {
+		expect("relayed", "tcp", true)
+		return !strings.Contains(l.in(l.nodes[stale].netns, "nft", "list", "map", "ip", "muster", "relay"), "elements")
+	})
+	l.apply()
+	n := l.nodes[stale]
+	if err := n.plane.in(func(k *kernel.Handle) error { return flows.DeleteStale(k, nil, n.plane.want.Load) }); err != nil {
+		t.Fatal(err)
+	}
+	l.ip(l.nodes[manager].netns, "link set e0 down")
+	expect("the relay is dead", "udp", true)
+
+	w := l.want(stale)
+	w.Nodes[manager].Stale, w.Nodes[manager].Down, w.Nodes[manager].Silent = true, true, true
+	n.plane.Set(w)
+	if err := n.plane.apply(t.Context(), false); err != nil {
+		t.Fatal(err)
+	}
+	expect("the relay is silent", "tcp", false)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/internal/tunnel"
+	"github.com/muster/muster/internal/wait"
 )
 
 // follow wakes the loops that a new Want concerns.
@@ -20,28 +21,36 @@ func (m *Monitor) follow(w *Want) {
 // watchSuspects probes the nodes that may have failed, until ctx is done. Without such nodes, it sets no timer.
 func (m *Monitor) watchSuspects(ctx context.Context) {
 	var suspects tunnel.Suspects
+	var slow <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-m.suspected:
+		case <-slow:
+			suspects.SkipToSlowRound()
 		}
-		for next := time.After(tunnel.SuspectInterval); m.probeSuspects(ctx, &suspects); next = time.After(tunnel.SuspectInterval) {
-			select {
-			case <-ctx.Done():
-				return
-			case <-next:
-			}
+		start := time.Now()
+		m.probeSuspects(ctx, &suspects)
+		slow = nil
+		switch {
+		case suspects.IsEmpty():
+			continue
+		case suspects.AreLongSilent():
+			slow = time.After(tunnel.SlowInterval)
+		default:
+			m.suspected.Notify()
 		}
+		wait.Sleep(ctx, tunnel.SuspectInterval-time.Since(start))
 	}
 }
 
-// probeSuspects runs one round, and reports whether there were suspects.
-func (m *Monitor) probeSuspects(ctx context.Context, suspects *tunnel.Suspects) bool {
+// probeSuspects runs one round.
+func (m *Monitor) probeSuspects(ctx context.Context, suspects *tunnel.Suspects) {
 	p := m.plane
 	w := p.want.Load()
 	if w == nil {
-		return false
+		return
 	}
 	m.mu.Lock()
 	missing := m.missing
@@ -55,7 +64,6 @@ func (m *Monitor) probeSuspects(ctx context.Context, suspects *tunnel.Suspects) 
 		}
 	}
 	m.publishSuspects(ctx, suspects.Silent(), suspects.Responding())
-	return !suspects.IsEmpty()
 }
 
 func (m *Monitor) publishSuspects(ctx context.Context, silent map[string]bool, responding []string) {

@@ -30,7 +30,7 @@ func staleSets(f family) []nftables.Set {
 	}
 }
 
-// PutSilent rejects all connections to cluster addresses from the node with the given index.
+// PutSilent rejects all connections from the node with the given index.
 func PutSilent(t *Table, index uint32) {
 	t.put(silentNodes, string(reserved.NodeMAC(index).HardwareAddr()), "")
 }
@@ -50,9 +50,10 @@ func PutRetired(t *Table, task netip.Addr) { t.put(retired, string(task.AsSlice(
 
 // rejectStale rejects the new connections that result from a peer's outdated tables, before they are translated.
 func rejectStale(f family, n Names) []Rule {
-	toCluster := []expr.Any{f.addr(true, 0), in(Subnets, false)}
+	fromSilent := append(n.fromNodes(), sourceMAC(), in(silentNodes, false))
 	return slices.Concat(
-		reject(f, "node is down", n.fromNodes(), []expr.Any{sourceMAC(), in(silentNodes, false)}, toCluster),
+		reject(f, "node is down", fromSilent, f.notICMP()), // the probes use ICMP
+		[]Rule{rule(f.nft, "node is down", fromSilent, []expr.Any{f.addr(true, 0), in(Subnets, false)}, verdict(expr.VerdictDrop))},
 		reject(f, "address is newer than the sender's tables", n.fromNodes(), []expr.Any{sourceMAC(), f.addr(true, 2), in(unknownFrom, false)}),
 		reject(f, "client was replaced", n.fromNodes(), []expr.Any{f.addr(false, 0), in(retired, false)}),
 		reject(f, "task was replaced", []expr.Any{f.addr(true, 0), in(retired, false)}))

@@ -19,7 +19,7 @@ import (
 type change struct{ Old, New *Want }
 
 // ChangeOf returns the difference between prev and next. ok is false if this node, a network or a node-wide setting has
-// changed, or if the other nodes differ in more than their attachments. The entire plan depends on those.
+// changed, or if the other nodes differ in more than the addresses of their tasks. The entire plan depends on those.
 func ChangeOf(prev, next *Want) (c change, ok bool) {
 	c = change{prev.base(), next.base()}
 	if !reflect.DeepEqual(c.Old, c.New) || len(prev.Nodes) != len(next.Nodes) {
@@ -31,11 +31,12 @@ func ChangeOf(prev, next *Want) (c change, ok bool) {
 		}
 		a, b := prev.Nodes[i], next.Nodes[i]
 		removed, added := differingAttachments(a.Attachments, b.Attachments)
-		a.Attachments, b.Attachments = nil, nil
+		a.Attachments, b.Attachments, a.Retired, b.Retired = nil, nil, nil, nil
 		if !reflect.DeepEqual(a, b) {
 			return change{}, false
 		}
-		if len(removed)+len(added) > 0 {
+		a.Retired, b.Retired = prev.Nodes[i].Retired, next.Nodes[i].Retired
+		if len(removed)+len(added) > 0 || !slices.Equal(a.Retired, b.Retired) {
 			a.Attachments, b.Attachments = removed, added
 			c.Old.Nodes, c.New.Nodes = append(c.Old.Nodes, a), append(c.New.Nodes, b)
 		}

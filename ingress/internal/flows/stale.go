@@ -80,7 +80,9 @@ type classifier struct {
 	ports   map[desired.PortKey]desired.Port
 	guards  map[netip.Addr]desired.Guard
 	outside set.Set[desired.Target]
-	retired set.Set[netip.Addr]
+	// onDown holds the tasks of the down nodes that respond.
+	onDown set.Set[netip.Addr]
+	relays relays
 	// before is the previous state, or nil if it is unknown. Both states may be partial Wants from
 	// desired.ChangeOf. Anything that they omit is then unchanged.
 	before *classifier
@@ -91,7 +93,7 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 		subnets: desired.AllSubnets(w), tasks: make(map[netip.Addr]bool), local: local,
 		endpoints: make(map[desired.PortKey]map[netip.AddrPort]bool), virtual: make(map[netip.Addr]map[netip.Addr]bool),
 		ports: make(map[desired.PortKey]desired.Port), guards: desired.PoliciesByAddr(w), targets: udpTargets(w), outside: set.Of(w.Outside),
-		retired: make(set.Set[netip.Addr]),
+		onDown: make(set.Set[netip.Addr]), relays: relaysOf(w),
 	}
 	for _, p := range w.Ports {
 		s.ports[desired.KeyOf(p)] = p
@@ -104,9 +106,9 @@ func newClassifier(w *desired.Want, local map[netip.Addr]bool) *classifier {
 	for _, n := range w.Nodes {
 		for _, a := range desired.NodeTaskAddrs(n) {
 			s.tasks[a.Unmap()] = true
-		}
-		for _, a := range n.Retired {
-			s.retired.Add(a)
+			if n.Down && !n.Silent {
+				s.onDown.Add(a.Unmap())
+			}
 		}
 	}
 	udp := *w
@@ -213,7 +215,7 @@ func (s *classifier) isTarget(virtual, endpoint netip.Addr) bool {
 // former endpoints, UDP flows to ports that got their first endpoints, flows to ports whose addresses or allowed
 // clients changed, and flows to tasks whose network policy changed.
 func (s *classifier) filters() (filters []conntrack.Filter) {
-	if len(s.retired.Minus(s.before.retired)) > 0 { // no filter selects flows by client
+	if s.losesClients() || s.relays.loses(s.before.relays) { // no filter selects flows by client or by mark
 		return []conntrack.Filter{{}}
 	}
 	gone := make(set.Set[netip.Addr])
@@ -279,8 +281,10 @@ func (s *classifier) isStale(f *conntrack.Flow) bool {
 	switch {
 	case isClosed(f):
 		return false
-	case s.isGone(server), s.retired.Has(f.Client):
+	case s.isGone(server), s.isCutOff(f.Client):
 		return true
+	case s.isRelayed(f):
+		return s.hasLostRelay(f)
 	case s.local[called] && called != server && s.isBalanced(f) && !desired.PortAllows(s.ports[port], f.Client, called):
 		return true
 	case s.isDenied(f):

@@ -46,7 +46,7 @@ func (r *tableBuilder) putRelay(w *desired.Want, devices []Overlay) {
 // canRelay reports whether a node is a manager that all overlays reach.
 func canRelay(n desired.Node, devices []Overlay) bool {
 	needsKey := devices[len(devices)-1].encrypted
-	return n.Manager && !n.Down && (!needsKey || n.Key != wireguard.Key{})
+	return n.Manager && !n.Silent && (!needsKey || n.Key != wireguard.Key{})
 }
 
 func (r *tableBuilder) putManager(n desired.Node, o Overlay) {

@@ -15,6 +15,8 @@ const (
 	SuspectInterval = 400 * time.Millisecond
 	// hopefulRounds is the number of losses, two minutes' worth, after which only every slowRounds-th round probes a node.
 	hopefulRounds, slowRounds = 300, 10
+	// SlowInterval is the time between two such rounds.
+	SlowInterval = slowRounds * SuspectInterval
 )
 
 // Suspects determines whether the kernels of a few nodes respond: those without a session and, while this node has none,
@@ -60,6 +62,14 @@ func (s *Suspects) Next(w *desired.Want, paths []Path, missing map[string]bool) 
 
 // IsEmpty reports whether the current round has no suspects.
 func (s *Suspects) IsEmpty() bool { return len(s.states) == 0 }
+
+// AreLongSilent reports whether all suspects are probed only in the slow rounds.
+func (s *Suspects) AreLongSilent() bool {
+	return !slices.ContainsFunc(slices.Collect(maps.Values(s.states)), func(state *suspect) bool { return state.lost < hopefulRounds })
+}
+
+// SkipToSlowRound makes the next round a slow one.
+func (s *Suspects) SkipToSlowRound() { s.round += slowRounds - 1 - s.round%slowRounds }
 
 // Record stores the results of the current round. answered is indexed like probed.
 func (s *Suspects) Record(probed []Path, answered []bool) {

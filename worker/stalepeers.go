@@ -159,7 +159,7 @@ func replacedPeers(h *desiredState, dataAddr string) map[string]bool {
 }
 
 // allocatedAfter returns the sorted addresses that this node may serve to another, and that got their owners after the
-// given time: those of its tasks and containers and, on a manager, all VIPs.
+// given time: those of its tasks and containers, and all VIPs.
 func allocatedAfter(h *desiredState, since time.Time) (addrs []netip.Addr) {
 	add := func(at *timestamppb.Timestamp, list []string) {
 		if at != nil && at.AsTime().After(since) {
@@ -178,10 +178,9 @@ func allocatedAfter(h *desiredState, since time.Time) (addrs []netip.Addr) {
 	for _, e := range h.settings.GetEndpoints() {
 		add(e.GetAllocatedAt(), e.GetAddresses())
 	}
-	if h.isManager(h.self.ID) {
-		for _, s := range h.services.All() {
-			add(s.GetAllocatedAt(), slices.Concat(s.GetVirtual(), s.GetFormer()))
-		}
+	for _, s := range h.services.All() {
+		add(s.GetAllocatedAt(), s.GetVirtual())
+		add(s.GetAllocatedAt(), s.GetFormer())
 	}
 	slices.SortFunc(addrs, netip.Addr.Compare)
 	return slices.Compact(addrs)

@@ -42,7 +42,7 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 	return &node.Machine{
 		Plane: observedPlane{plane, r.standalone},
 		Names: names,
-		Proxy: routes, TrustProxies: routes.Trust, LocateProxy: routes.Locate, Responses: routes.Responses,
+		Proxy: routes, TrustProxies: routes.Trust, LocateProxy: routes.Locate, IndexProxy: routes.SetNodeIndex, Responses: routes.Responses,
 		Executor: x,
 		Inside:   containerd.Inside(x),
 		Trace:    ingress.Trace{Plane: plane},

@@ -65,6 +65,8 @@ type Config struct {
 	TrustProxies func(prefixes []string)
 	// LocateProxy receives the node's ID and zone before each call of Proxy.Set. It may be nil.
 	LocateProxy func(nodeID, zone string)
+	// IndexProxy receives the node's index before each call of Proxy.Set. It may be nil.
+	IndexProxy func(index uint32)
 	// Images is the image store. If it is nil, the node offers no images to other nodes.
 	Images Images
 	// Provisional keeps the node's images and volumes out of the cluster until [Worker.Confirm].

@@ -304,10 +304,10 @@ func (w *Worker) refresh() *ingress.Want {
 	if w.cfg.LocateProxy != nil {
 		w.cfg.LocateProxy(h.self.ID, h.self.Zone)
 	}
+	if w.cfg.IndexProxy != nil {
+		w.cfg.IndexProxy(h.settings.GetSelfIndex())
+	}
 	if w.cfg.Proxy != nil {
-		if p, ok := w.cfg.Proxy.(interface{ SetNodeIndex(index uint32) }); ok {
-			p.SetNodeIndex(h.settings.GetSelfIndex())
-		}
 		w.cfg.Proxy.Set(h.hosts, notServing(h, snapshots), h.index)
 	}
 	want := wantOf(h, snapshots, w.cfg.NodeID, local, w.cfg.Own...)

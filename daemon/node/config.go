@@ -201,6 +201,8 @@ type Machine struct {
 	TrustProxies func(prefixes []string)
 	// LocateProxy passes the node's ID and zone to Proxy; may be nil.
 	LocateProxy func(nodeID, zone string)
+	// IndexProxy passes the node's index to Proxy; may be nil.
+	IndexProxy func(index uint32)
 	// Responses returns Proxy's samples of a service's responses; may be nil.
 	Responses func(ctx context.Context, serviceID string) ([]*trafficpb.Sample, error)
 	// Images is the image store; nil if the node offers no images to other nodes.

@@ -44,6 +44,7 @@ func (m *member) newWorker(db *state.DB) (*worker.Worker, error) {
 		},
 		TrustProxies: m.machine.TrustProxies,
 		LocateProxy:  m.machine.LocateProxy,
+		IndexProxy:   m.machine.IndexProxy,
 		LinkSlack:    m.node.cfg.linkSlack(),
 		Own: []port.Key{
 			port.TCP(uint32(m.settings.Listen.Port())), port.TCP(uint32(m.settings.Advertise.Port())),

@@ -137,3 +137,38 @@ func mutateWant(rng *rand.Rand, old *desired.Want) *desired.Want {
 	}
 	return &w
 }
+
+// TestChangeOnAStaleNode checks that the frequent changes during a node's absence need no full plan.
+func TestChangeOnAStaleNode(t *testing.T) {
+	front := func(number int) []desired.Attachment {
+		return []desired.Attachment{{Network: "front", Addrs: desiredtest.Addrs("front", number)}}
+	}
+	w := desiredtest.Example()
+	w.Networks, w.Services, w.Ports, w.Tasks = desiredtest.LabNetworks(), desiredtest.Services(), nil, nil
+	w.Nodes[0].Stale, w.Nodes[0].Down, w.Nodes[0].Attachments, w.Nodes[1].Manager = true, true, front(10), true
+	known := Build(w, exampleFacts())
+	for i, change := range []func(*desired.Want){
+		func(w *desired.Want) {
+			w.Tasks = []desired.Task{{ID: "new", Attachments: front(11)}}
+			w.Unknown = []desired.Unknown{{Index: w.Nodes[0].Index, Addrs: desiredtest.Addrs("front", 11), Down: true}}
+		},
+		func(w *desired.Want) {
+			w.Nodes[0].Attachments, w.Nodes[0].Retired = nil, desiredtest.Addrs("front", 10)
+		},
+		func(w *desired.Want) { w.Tasks, w.Unknown, w.Leaderless, w.Relayed = nil, nil, true, []string{"n2"} },
+		func(w *desired.Want) { w.Nodes[0].Retired = nil },
+	} {
+		next := *w
+		next.Nodes = slices.Clone(w.Nodes)
+		change(&next)
+		c, ok := desired.ChangeOf(w, &next)
+		if !ok {
+			t.Fatalf("step %d: got a full rebuild, want an incremental change", i)
+		}
+		known.Patch(Elements(c.Old, exampleFacts()), Elements(c.New, exampleFacts()))
+		if lines := netstate.Drift(known, Build(&next, exampleFacts())); len(lines) > 0 {
+			t.Fatalf("step %d: the patched plan differs from the full plan: %q", i, lines)
+		}
+		w = &next
+	}
+}

@@ -15,5 +15,5 @@
 //   - "no traffic to a dead node": After a power loss, only requests of the first seconds hang.
 //
 // After each row, every service must return to its number of replicas. Without a [Change], the other nodes must still
-// run the tasks that they ran before.
+// run the tasks that they ran before, unless a sole manager was cut off until it had replaced them.
 package suspicion

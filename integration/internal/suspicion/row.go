@@ -85,7 +85,7 @@ func (c *Cluster) Run(t *testing.T, row Row) {
 	rec.settled = time.Now()
 	time.Sleep(finalCheck)
 
-	if row.Change.apply == nil && !rec.mixed {
+	if row.Change.apply == nil && !rec.mixed && !c.outlastsIsolationWait(row) {
 		remaining := c.tasksOnPeers()
 		for _, task := range onPeers {
 			if !slices.Contains(remaining, task) {
@@ -93,6 +93,17 @@ func (c *Cluster) Run(t *testing.T, row Row) {
 			}
 		}
 	}
+}
+
+// isolationWait is how long a leader that has lost all other nodes waits before it marks them down.
+const isolationWait = 15 * time.Second
+
+// outlastsIsolationWait reports whether the row cuts a sole manager off until the replacements for its workers' tasks serve.
+// The manager cannot distinguish that from a power loss of all workers.
+func (c *Cluster) outlastsIsolationWait(row Row) bool {
+	isSoleManager := c.layout.Managers == 1 && c.layout.Victim == Leader
+	keepsRunning := row.Fault.name == LinkDown.name || row.Fault.name == ControlPortClosed.name
+	return isSoleManager && keepsRunning && row.Length > isolationWait+c.layout.StartDelay
 }
 
 // tasksOnPeers describes the running tasks of all nodes except the victim.

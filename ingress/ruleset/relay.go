@@ -78,7 +78,7 @@ func PutRelayedVirtual(t *Table, virtual netip.Addr) {
 func PutRelayedTask(t *Table, task netip.Addr) { t.put(relayedTasks, string(task.AsSlice()), "") }
 
 // loadRelay loads the relay's mark into the first register. The rule does not match if there is no relay.
-func loadRelay() []expr.Any { return []expr.Any{loadFamily(0), pick(currentRelay)} }
+func loadRelay() []expr.Any { return []expr.Any{loadFamily(), pick(currentRelay)} }
 
 // markSender sets the packet's mark to that of the node that sent the frame.
 func markSender() []expr.Any { return append([]expr.Any{sourceMAC(), pick(Origin)}, setMark()...) }
@@ -88,7 +88,7 @@ func fromManagerWith(mark expr.Any) []expr.Any {
 	return []expr.Any{sourceMAC(), mark, in(managerMarks, false)}
 }
 
-func loadFamily(i int) expr.Any { return &expr.Meta{Key: expr.MetaKeyNFPROTO, Register: reg(i)} }
+func loadFamily() expr.Any { return &expr.Meta{Key: expr.MetaKeyNFPROTO, Register: reg(0)} }
 
 func packetMarkAt(i int) expr.Any { return &expr.Meta{Key: expr.MetaKeyMARK, Register: reg(i)} }
 
@@ -104,25 +104,25 @@ func acceptSignals(f family, n Names) []Rule {
 		})
 	}
 	store := func(operation uint32) []expr.Any {
-		return append(fromManagerWith(packetMarkAt(2)), loadFamily(0), packetMarkAt(1),
+		return append(fromManagerWith(packetMarkAt(2)), loadFamily(), packetMarkAt(1),
 			&expr.Dynset{SrcRegKey: reg(0), SrcRegData: reg(1), SetName: currentRelay, Operation: operation})
 	}
 	return []Rule{
 		rule(f.nft, "accept offer to relay", is(reserved.Offer), markSender(), store(unix.NFT_DYNSET_OP_ADD)),
 		rule(f.nft, "extend offer to relay", is(reserved.Offer), loadRelay(), setMark(), store(unix.NFT_DYNSET_OP_UPDATE), []expr.Any{
-			loadFamily(0), f.addr(false, 1),
+			loadFamily(), f.addr(false, 1),
 			&expr.Dynset{SrcRegKey: reg(0), SrcRegData: reg(1), SetName: relayAddr, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		}),
 		rule(f.nft, "accept notice that this node is down", is(reserved.Notice), []expr.Any{
 			sourceMAC(), in(silentNodes, true),
-			loadFamily(0), &expr.Dynset{SrcRegKey: reg(0), SetName: markedDown, Operation: unix.NFT_DYNSET_OP_UPDATE},
+			loadFamily(), &expr.Dynset{SrcRegKey: reg(0), SetName: markedDown, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		}),
 	}
 }
 
 // toRelay translates the destination to the relay's tunnel address.
 func toRelay(f family) []expr.Any {
-	return []expr.Any{loadFamily(0), pick(relayAddr), &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0)}}
+	return []expr.Any{loadFamily(), pick(relayAddr), &expr.NAT{Type: expr.NATTypeDestNAT, Family: uint32(f.nft), RegAddrMin: reg(0)}}
 }
 
 // relayPorts passes the matching connections to published ports to the relay.
@@ -164,7 +164,7 @@ func relayProxy(f family, n Names) []Rule {
 	return []Rule{
 		rule(f.nft, "relay HTTP proxy", relayed, toRelay(f)),
 		rule(f.nft, "no relay", relayed, reset),
-		rule(f.nft, "node is marked down", down, []expr.Any{loadFamily(0), in(markedDown, false)}, toProxy(f)),
+		rule(f.nft, "node is marked down", down, []expr.Any{loadFamily(), in(markedDown, false)}, toProxy(f)),
 		rule(f.nft, "node is not marked down", down, reset),
 	}
 }

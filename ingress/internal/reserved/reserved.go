@@ -34,9 +34,10 @@ const (
 
 	// ProbePort is the TCP source port of the probes of tasks and published ports.
 	ProbePort = 4789
-	// ProxyRelayPort is the TCP port of a node's tunnel address at which its HTTP proxy reaches the relay's. ProxyDownPort
-	// is open there while the node is marked down.
-	ProxyRelayPort, ProxyDownPort = 4789, 4790
+	// ProxyRelayPort is the TCP port of a node's tunnel address at which its HTTP proxy reaches the relay's.
+	ProxyRelayPort = 4789
+	// ProxyDownPort is a TCP port of that address which is open while the node is marked down.
+	ProxyDownPort = 4790
 
 	HostAccessGroup = 4790 // device group of veths whose tasks may connect to their node
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -102,8 +103,9 @@ func runInfo(ctx context.Context, env *command.Env, format string) error {
 // showsCounts reports whether an output format may show the numbers of managers and nodes. Other formats must not wait
 // for a leader, because scripts poll the node's state with them.
 func showsCounts(format string) bool {
-	mentions := func(word string) bool { return strings.Contains(format, word) }
-	return format == "" || slices.ContainsFunc([]string{"json", ".Managers", ".Nodes"}, mentions)
+	// The alternatives are a count, the entire Swarm, and the entire output as JSON.
+	counts := regexp.MustCompile(`\.Swarm(\.(Managers|Nodes)\b|[^.\w])|json\s+[.$][\s})]|[{(\s][.$]\s*\|\s*json`)
+	return format == "" || format == "json" || counts.MatchString(format)
 }
 
 // countNodes returns the numbers of managers and of all nodes. Both are 0 if the nodes cannot be listed promptly, for

@@ -96,7 +96,10 @@ func (m *Manager) remove(ctx context.Context, s *sandbox) error {
 	defer m.finish(ctx, s.id, s, &sandbox{})
 	err := unplug(s)
 	_, replaceErr := m.replace(s, &sandbox{})
-	return errors.Join(err, replaceErr, deleteHalfClosed(s))
+	if err := deleteHalfClosed(s); err != nil {
+		m.cfg.Log.WarnContext(ctx, "cannot delete the half-closed connections to a container", "container", s.id, "err", err)
+	}
+	return errors.Join(err, replaceErr)
 }
 
 // reserve plans a container's next sandbox, and allocates its addresses and ports. previous is nil if the

@@ -134,7 +134,7 @@ func TestHalfClosedConnectionCountsUntilTheTaskHasClosedIt(t *testing.T) {
 	}
 	await := func(want int, when string) {
 		t.Helper()
-		for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(20 * time.Millisecond) { // the ACK of a FIN may be delayed
+		for deadline := time.Now().Add(15 * time.Second); ; time.Sleep(20 * time.Millisecond) { // a connection takes 5 s to become idle
 			if drain, load := count(); drain == want && load == want {
 				return
 			} else if time.Now().After(deadline) {
@@ -149,6 +149,14 @@ func TestHalfClosedConnectionCountsUntilTheTaskHasClosedIt(t *testing.T) {
 	await(2, "while the task may respond to both clients")
 	l.halfClose(closing, pooled)
 	await(1, "after the task has closed a connection that its client keeps")
+	for _, timeout := range []string{"3600", "7200"} {
+		l.in(n.netns, "sysctl", "-qw", halfClosedTimeout+"="+timeout)
+		if _, err := io.WriteString(pooled, "upload"); err != nil {
+			t.Fatal(err)
+		}
+		await(2, "while a client sends on a connection that the task has closed")
+		await(1, "after the client has stopped sending")
+	}
 }
 
 // TestSourcePortReuseWhileHalfClosed lets a client forget a half-closed connection, as a NAT router does.

@@ -26,7 +26,9 @@ type Flow struct {
 
 	// replyFlags are the kernel's TCP flags of the server's side.
 	replyFlags uint8
-	key        key
+	// expiresIn is the number of seconds until the entry expires. Each packet resets it.
+	expiresIn uint32
+	key       key
 }
 
 // Some of the kernel's TCP states, in the order in which a connection passes them.
@@ -37,19 +39,8 @@ const (
 	TCPTimeWait    = 7
 )
 
-// The kernel's flags for one side of a TCP flow (IP_CT_TCP_FLAG_*).
-const (
-	tcpSentFirstFIN   = 0x04
-	tcpUnacknowledged = 0x10
-)
-
-// IsOpen reports whether the flow is a TCP connection on which the server may still send data. That excludes a
-// connection that the server has closed, once the client has acknowledged everything. A client's pool may keep such a
-// connection for as long as conntrack does, which is an hour.
-func (f *Flow) IsOpen() bool {
-	serverIsDone := f.replyFlags&(tcpSentFirstFIN|tcpUnacknowledged) == tcpSentFirstFIN
-	return f.TCPState >= TCPSynSent && f.TCPState <= TCPCloseWait && !serverIsDone
-}
+// IsOpen reports whether the flow is a TCP connection on which data may still flow.
+func (f *Flow) IsOpen() bool { return f.TCPState >= TCPSynSent && f.TCPState <= TCPCloseWait }
 
 // key identifies a flow to the kernel. Its parts are raw attributes that point into the buffer that
 // the flow was read from. The id distinguishes a flow from a later one with the same addresses and
@@ -121,6 +112,10 @@ func (f *Flow) parse(b []byte) bool {
 			reply = f.Server.IsValid()
 		case attrProtoInfo:
 			f.TCPState, f.replyFlags = parseTCP(a.Data)
+		case attrTimeout:
+			if len(a.Data) == 4 {
+				f.expiresIn = binary.BigEndian.Uint32(a.Data)
+			}
 		case attrMark:
 			if len(a.Data) == 4 {
 				f.Mark = binary.BigEndian.Uint32(a.Data)

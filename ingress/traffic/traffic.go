@@ -150,6 +150,7 @@ func addOpen(found map[netip.Addr]usage, addrs []netip.Addr) error {
 		return err
 	}
 	defer c.Close()
+	isInUse := conntrack.InUse()
 	return c.Each(conntrack.Filter{Servers: addrs}, func(f *conntrack.Flow) {
 		task := f.Server.Addr()
 		u, requested := found[task]
@@ -158,7 +159,7 @@ func addOpen(found map[netip.Addr]usage, addrs []netip.Addr) error {
 		case own[f.Client] && f.Called == f.Server && f.Mark != ruleset.ProxyMark: // skip health checks
 		case f.Client == task: // a task's connection to itself is not load
 		// Count only established connections, so that a spoofed SYN does not count as load.
-		case f.IsOpen() && f.TCPState >= conntrack.TCPEstablished:
+		case isInUse(f) && f.TCPState >= conntrack.TCPEstablished:
 			u.ports[f.Server.Port()] = true
 			found[task] = usage{Traffic{Connections: u.Connections + 1}, u.ports}
 		case f.Protocol != unix.IPPROTO_TCP: // a non-TCP flow counts as open until its conntrack entry expires

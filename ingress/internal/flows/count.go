@@ -33,8 +33,9 @@ func CountConnections(netns string, addrs []netip.Addr) (n map[netip.Addr]int, c
 		if isTableSmall() {
 			filter = conntrack.Filter{}
 		}
+		isInUse := conntrack.InUse()
 		return Each(filter, func(f *conntrack.Flow) {
-			if f.Protocol == unix.IPPROTO_TCP && wanted.Has(f.Server.Addr()) && isConnected(f) {
+			if f.Protocol == unix.IPPROTO_TCP && wanted.Has(f.Server.Addr()) && isConnected(f) && isInUse(f) {
 				n[f.Server.Addr()]++
 			}
 		})

@@ -110,6 +110,7 @@ func (x *Executor) exitFromShim(ctx context.Context, containerID string, process
 		switch isHung := errors.Is(err, context.DeadlineExceeded); {
 		case known && !isHung:
 			return x.classifyExit(containerID, uint32(code)), nil
+		case !known && isHung: // the shim has reaped the process, and has the only copy of the status
 		case query >= shimQueries && x.cfg.ShimSocket != nil:
 			return x.abandonShim(ctx, containerID, process)
 		}

@@ -89,7 +89,7 @@ func (t *term) warnContested(ctx context.Context, n *clusterpb.Node, d *clusterp
 // registered returns the update that a node's registration causes, or nil if nothing changes.
 func registered(n *clusterpb.Node, reg *dispatchpb.Register, by daemon, now time.Time) *raftpb.ObserveNode {
 	status, nodeImages, kept := connected(reg.GetDescription(), by, now), truncateToFit(reg.GetImages()), truncateToFit(reg.GetVolumes())
-	if n.GetStatus().GetState() == status.GetState() && n.GetStatus().GetInstance() == by.instance &&
+	if n.GetStatus().GetState() == status.GetState() && n.GetStatus().GetInstance() == by.instance && n.GetStatus().GetMaxSentIndex() == 0 &&
 		proto.Equal(n.GetDescription(), reg.GetDescription()) && sameImages(n.GetImages(), nodeImages) && sameVolumes(n.GetVolumes(), kept) {
 		return nil
 	}

@@ -76,6 +76,9 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	// The node's context carries the values of the call with which the node joined the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
+	if err := announce.RecordSentIndexes(term, m.cfg.Store); err != nil && term.Err() == nil {
+		m.cfg.Log.WarnContext(term, "cannot record the log index that the nodes have seen", "err", err)
+	}
 	m.grants.Reset()
 	running := controllers(m.cfg.Store.State(), m.grants, scaledown.Proxies(term, m.proxies))
 	m.running.Store(&running)
@@ -90,9 +93,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 		return recovery.Announcer{Store: m.cfg.Store, Dial: m.cfg.Node, Log: m.cfg.Log.With("part", "recovery")}.Lead(term)
 	})
 	g.Go(func() error {
-		return announce.Run(term, announce.Config{
-			Store: m.cfg.Store, HasSession: m.dispatcher.Connected, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "addresses"),
-		})
+		return announce.Run(term, announce.Config{Store: m.cfg.Store, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "addresses")})
 	})
 	g.Go(func() error { return m.restores.Lead(term) })
 	g.Go(func() error { return m.autoscaler.Lead(term) })

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc/connectivity"
@@ -13,6 +14,9 @@ import (
 	"github.com/muster/muster/proto/call"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
+
+// restartGrace is how long a node that has lost its session waits for the managers at the stored addresses.
+const restartGrace = 30 * time.Second
 
 // AnnounceAddresses implements SurvivorService. The addresses are only candidates for the next session, which
 // authenticates the manager as usual. They are not saved, because the leader repeats the call until the node connects.
@@ -38,8 +42,8 @@ func (s *recoveryPeer) AnnounceAddresses(ctx context.Context, req *recoverypb.An
 	return &recoverypb.AnnounceAddressesResponse{}, nil
 }
 
-// checkSuccessor returns an error unless a manager with a state at index may replace the managers at the stored
-// addresses. A copy of a sole manager's disk leads too, and must not take nodes from the original.
+// checkSuccessor returns an error unless a manager that has sent at most index may replace the managers at the
+// stored addresses. A copy of a sole manager's disk leads too, and must not take nodes from the original.
 func (s *recoveryPeer) checkSuccessor(ctx context.Context, index uint64, stored []string) error {
 	if seen := s.highestIndex(); index < seen {
 		return fmt.Errorf("the manager's state is outdated (index %d, but this node has seen %d): %w", index, seen, errdefs.ErrFailedPrecondition)
@@ -48,7 +52,21 @@ func (s *recoveryPeer) checkSuccessor(ctx context.Context, index uint64, stored 
 	if m.worker.DisconnectedFor() == 0 || m.reachesOtherManager(ctx, stored) {
 		return fmt.Errorf("this node still reaches a manager (%s): %w", formatAddrs(stored), errdefs.ErrFailedPrecondition)
 	}
+	if m.awaitsRestart() {
+		return fmt.Errorf("this node waits %v for a manager to restart (%s): %w", restartGrace, formatAddrs(stored), errdefs.ErrFailedPrecondition)
+	}
 	return ctx.Err() // an interrupted test proves nothing
+}
+
+// awaitsRestart reports whether the node has lost a session so recently that its manager may only be restarting. A
+// daemon that has had no session does not wait, because its writers start after 15 s without a leader.
+func (m *member) awaitsRestart() bool {
+	select {
+	case <-m.worker.Routing():
+		return m.worker.DisconnectedFor() < restartGrace
+	default:
+		return false
+	}
 }
 
 // highestIndex returns the highest log index that this node has evidence of. After a restart, a worker has only the

@@ -239,8 +239,12 @@ func (tx *tx) observeNode(o *raftpb.ObserveNode) error {
 
 // nodeStatus fills in omitted fields. The Since field defaults to the time of the last state
 // change. The address defaults to the last session's address, so that a briefly disconnected node
-// still meets address constraints.
+// still meets address constraints. MaxSentIndex remains until the node connects.
 func (tx *tx) nodeStatus(old, next *clusterpb.NodeStatus) *clusterpb.NodeStatus {
+	if sent := old.GetMaxSentIndex(); sent != 0 && !lifecycle.Connected(&clusterpb.Node{Status: next}) {
+		next = shallow(next)
+		next.MaxSentIndex = sent
+	}
 	if next.GetSince() != nil && next.GetAddr() != "" {
 		return next
 	}

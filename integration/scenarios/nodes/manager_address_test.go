@@ -19,6 +19,9 @@ import (
 // bootWait is how long the writers of a node that boots wait for a leader.
 const bootWait = 15 * time.Second
 
+// followWait is how long a worker that has lost its session may take to follow a manager.
+const followWait = 40 * time.Second
+
 // awaitReturn starts a node that the cluster reports as down, and waits for its session.
 func awaitReturn(c *cluster.Cluster, n *cluster.Node) {
 	c.Eventually(n.Name+" to be down", func() bool { return lifecycle.Down(scenario.NodeIn(c.State(), n)) })
@@ -40,7 +43,7 @@ func TestSoleManagerChangesAddress(t *testing.T) {
 				c.PowerOff(w2)
 				move(ctx, c, m1)
 				awaitNodeAddress(c, m1)
-				time.Sleep(bootWait)
+				time.Sleep(followWait)
 				if n := scenario.NodeIn(c.State(), w1); !lifecycle.Connected(n) {
 					c.T().Fatalf("w1 has not followed the manager: %v", n.GetStatus())
 				}
@@ -117,28 +120,81 @@ func TestManagerAndWorkerChangeAddresses(t *testing.T) {
 // TestOutdatedCopyOfManagerGetsNoWorkers starts an old copy of the only manager at another address, while the original
 // is off. A worker that followed the copy would stop the tasks that were created later.
 func TestOutdatedCopyOfManagerGetsNoWorkers(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1, w1, clone := scenario.Operator{Cluster: c}, c.Nodes["m1"], c.Nodes["w1"], c.Nodes["i1"]
+		c.CreateService("web", 8)
+		c.Eventually("eight tasks", func() bool { return len(c.Serving("web")) == 8 })
 		clone.CopyFrom(m1)
 		c.Restart(m1)
-		c.CreateService("web", 0)
-		for i := range 30 {
-			scenario.Scale(ctx, c.T(), c, "web", uint32(i%2))
-		}
-		scenario.Scale(ctx, c.T(), c, "web", 4)
-		c.Eventually("four tasks", func() bool { return len(c.Serving("web")) == 4 })
+		c.CreateService("newer", 2)
+		c.Eventually("two newer tasks", func() bool { return len(c.Serving("newer")) == 2 })
 		c.PowerOff(m1)
 		c.Restart(clone)
-		for range 2 { // the second time, the worker has only its saved state
+		for range 3 { // after the first time, the worker has only its saved state, and the copy has a longer log
 			time.Sleep(2 * time.Minute)
 			o.Run(clone, "node why w1", 6, "muster swarm move --remote-addr")
 			o.Run(clone, "findings", 0, "muster swarm move --remote-addr")
 			c.Crash(w1)
 			c.Restart(w1)
+			c.Crash(clone)
+			c.Restart(clone)
 		}
 		c.Destroy(clone)
 		c.Restart(m1)
 		awaitNodeAddress(c, w1)
+	})
+}
+
+// TestWorkerFollowsManagerAfterRestarts moves a manager whose worker has received newer tasks after each restart.
+func TestWorkerFollowsManagerAfterRestarts(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		m1, w1 := c.Nodes["m1"], c.Nodes["w1"]
+		for _, name := range []string{"first", "second"} {
+			c.Crash(m1)
+			c.Restart(m1)
+			time.Sleep(10 * time.Second)
+			c.CreateService(name, 2)
+			c.Eventually("two tasks", func() bool { return len(c.Serving(name)) == 2 })
+		}
+		m1.Readdress(scenario.Elsewhere)
+		awaitNodeAddress(c, m1)
+		c.Crash(m1)
+		c.Restart(m1)
+		time.Sleep(followWait)
+		if n := scenario.NodeIn(c.State(), w1); !lifecycle.Connected(n) {
+			c.T().Errorf("w1 has not followed the manager: %v", n.GetStatus())
+		}
+	})
+}
+
+// TestWorkerWaitsForRestartingManager announces the address of an up-to-date clone while the only manager restarts.
+func TestWorkerWaitsForRestartingManager(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		m1 := c.Nodes["m1"]
+		credentials, err := m1.Credentials()
+		if err != nil {
+			c.T().Fatal(err)
+		}
+		conn, err := c.Nodes["w2"].Connect(c.Nodes["w1"], credentials)
+		if err != nil {
+			c.T().Fatal(err)
+		}
+		defer conn.Close()
+		announce := func() error {
+			request := &recoverypb.AnnounceAddressesRequest{Managers: []string{scenario.Elsewhere.String() + ":2377"}, Index: math.MaxUint64}
+			_, err := recoverypb.NewSurvivorServiceClient(conn).AnnounceAddresses(ctx, request)
+			return err
+		}
+		c.Crash(m1)
+		time.Sleep(20 * time.Second)
+		if err := announce(); !errdefs.IsFailedPrecondition(err) {
+			c.T().Errorf("after 20 s, the announcement returned %v, want FailedPrecondition", err)
+		}
+		time.Sleep(20 * time.Second)
+		if err := announce(); err != nil {
+			c.T().Errorf("after 40 s, the announcement returned %v", err)
+		}
+		c.Restart(m1)
 	})
 }
 

@@ -13,6 +13,8 @@ import (
 
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	raftpb "github.com/muster/muster/proto/raft/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 	"github.com/muster/muster/proto/role"
 	"github.com/muster/muster/raftstore"
@@ -20,8 +22,6 @@ import (
 )
 
 const (
-	// firstDelay gives the nodes time to connect to a new leader by themselves.
-	firstDelay = 2 * time.Second
 	// period is the interval between rounds. A node that boots must get its session within the 15 s for which its
 	// writers wait for a leader.
 	period = 5 * time.Second
@@ -35,13 +35,13 @@ const (
 type Store interface {
 	State() *state.State
 	Members() []raftstore.Member
+	SubscribeTo(match func(state.Ref) bool) *raftstore.Subscription
+	Propose(ctx context.Context, changes ...*raftpb.Change) error
 }
 
 // Config configures Run. All fields are required.
 type Config struct {
 	Store Store
-	// HasSession reports whether a node has a session with this manager.
-	HasSession func(nodeID string) bool
 	// Node opens a connection to the control port of the node with the given ID. It must not wait for the connection
 	// to be established.
 	Node func(id, addr string) (*grpc.ClientConn, error)
@@ -49,24 +49,33 @@ type Config struct {
 }
 
 // Run announces the addresses until ctx is done, which happens when leadership is lost. The state does not record which
-// addresses a node has stored, so Run calls every node for as long as that node has no session.
+// addresses a node has stored, so Run calls every node for as long as that node is down or disconnected.
 func Run(ctx context.Context, cfg Config) error {
-	for delay := firstDelay; wait.Sleep(ctx, delay); {
+	changes := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindNode })
+	defer changes.Close()
+	for ctx.Err() == nil {
+		changes.Take()
 		start := time.Now()
-		cfg.round(ctx)
-		delay = wait.UntilNextRound(start, period)
+		called := cfg.round(ctx)
+		if wait.Sleep(ctx, wait.UntilNextRound(start, period)) && !called {
+			select {
+			case <-changes.C:
+			case <-ctx.Done():
+			}
+		}
 	}
 	return nil
 }
 
-// round calls each node that needs an announcement once.
-func (c Config) round(ctx context.Context) {
+// round calls each node that needs an announcement once, and reports whether there was such a node.
+func (c Config) round(ctx context.Context) (called bool) {
 	var calls errgroup.Group
 	calls.SetLimit(maxConcurrent)
 	for n := range c.Store.State().Nodes() {
-		if !c.needsAnnouncement(n) {
+		if !needsAnnouncement(n) {
 			continue
 		}
+		called = true
 		calls.Go(func() error {
 			// Most failures come from hosts that are off. The findings report those, and a node logs why it declines.
 			if err := c.announce(ctx, n); err != nil {
@@ -76,15 +85,16 @@ func (c Config) round(ctx context.Context) {
 		})
 	}
 	_ = calls.Wait() // no goroutine returns an error
+	return called
 }
 
 // needsAnnouncement reports whether a node may be unable to find the leader. A voter gets the address through raft.
-func (c Config) needsAnnouncement(n *clusterpb.Node) bool {
-	return !role.Votes(n) && n.GetDescription().GetControlAddr() != "" && !c.HasSession(n.GetId())
+func needsAnnouncement(n *clusterpb.Node) bool {
+	return !role.Votes(n) && n.GetDescription().GetControlAddr() != "" && !lifecycle.Connected(n)
 }
 
 func (c Config) announce(ctx context.Context, n *clusterpb.Node) error {
-	request := &recoverypb.AnnounceAddressesRequest{Index: c.Store.State().Index}
+	request := &recoverypb.AnnounceAddressesRequest{Index: sentIndex(c.Store.State(), n)}
 	for _, m := range c.Store.Members() {
 		request.Managers = append(request.Managers, m.Addr)
 	}

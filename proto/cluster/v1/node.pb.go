@@ -951,7 +951,10 @@ type NodeStatus struct {
 	Announced bool `protobuf:"varint,21,opt,name=announced,proto3" json:"announced,omitempty"`
 	// stale_since is when a leader last received a message from a disconnected or down node. Unlike silence, it survives
 	// a change of the leader. Set by the state machine.
-	StaleSince    *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=stale_since,json=staleSince,proto3" json:"stale_since,omitempty"`
+	StaleSince *timestamppb.Timestamp `protobuf:"bytes,22,opt,name=stale_since,json=staleSince,proto3" json:"stale_since,omitempty"`
+	// max_sent_index is an upper bound of the log indexes that the managers have sent to the node. A sole manager sets it
+	// at the start of a term, and the node's next session clears it. See manager/recovery/DESIGN.md.
+	MaxSentIndex  uint64 `protobuf:"varint,23,opt,name=max_sent_index,json=maxSentIndex,proto3" json:"max_sent_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1040,6 +1043,13 @@ func (x *NodeStatus) GetStaleSince() *timestamppb.Timestamp {
 		return x.StaleSince
 	}
 	return nil
+}
+
+func (x *NodeStatus) GetMaxSentIndex() uint64 {
+	if x != nil {
+		return x.MaxSentIndex
+	}
+	return 0
 }
 
 // NodeImage is an image in a node's content store.
@@ -1314,7 +1324,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x13handles_stale_peers\x18\xa0\x06 \x01(\bB\x04\xe0\xf9\x18\aR\x11handlesStalePeers\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x04\n" +
 	"\n" +
 	"NodeStatus\x122\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1c.cluster.v1.NodeStatus.StateR\x05state\x12\x18\n" +
@@ -1325,7 +1335,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\asilence\x18\x14 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x05R\asilence\x12\"\n" +
 	"\tannounced\x18\x15 \x01(\bB\x04\xe0\xf9\x18\x05R\tannounced\x12A\n" +
 	"\vstale_since\x18\x16 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\n" +
-	"staleSince\"|\n" +
+	"staleSince\x12*\n" +
+	"\x0emax_sent_index\x18\x17 \x01(\x04B\x04\xe0\xf9\x18\aR\fmaxSentIndex\"|\n" +
 	"\x05State\x12\x15\n" +
 	"\x11STATE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATE_UNKNOWN\x10\x01\x12\x0e\n" +

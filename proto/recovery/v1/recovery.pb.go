@@ -1046,7 +1046,7 @@ type AnnounceAddressesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// managers are the current addresses of the managers, IP:PORT.
 	Managers []string `protobuf:"bytes,1,rep,name=managers,proto3" json:"managers,omitempty"`
-	// index is the log index of the caller's state.
+	// index is the highest log index that the node can have seen, according to the caller's state.
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -36,14 +36,13 @@ func (m *Monitor) sendSignals(ctx context.Context) {
 		}
 		w := p.want.Load()
 		now := m.recipients(w)
-		send := now
+		send := recipients{offers: without(now.offers, last.offers)}
 		if isDue {
-			send.notices = slices.DeleteFunc(slices.Clone(now.notices), func(i uint32) bool { return !slices.Contains(last.notices, i) })
-			last = now
-		} else {
-			send = recipients{offers: slices.DeleteFunc(slices.Clone(now.offers), func(i uint32) bool { return slices.Contains(last.offers, i) })}
-			last.offers = now.offers
+			newlyDown := without(now.notices, last.notices)
+			send = recipients{offers: now.offers, notices: without(now.notices, newlyDown)}
+			last.notices = now.notices
 		}
+		last.offers = now.offers
 		if next == nil && !now.isEmpty() {
 			next = time.After(signalInterval)
 		}
@@ -74,6 +73,10 @@ func (m *Monitor) recipients(w *Want) (r recipients) {
 		}
 	}
 	return r
+}
+
+func without(indexes, omitted []uint32) []uint32 {
+	return slices.DeleteFunc(slices.Clone(indexes), func(i uint32) bool { return slices.Contains(omitted, i) })
 }
 
 func (r recipients) isEmpty() bool { return len(r.offers)+len(r.notices) == 0 }

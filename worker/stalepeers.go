@@ -48,8 +48,8 @@ func (h *desiredState) isManager(nodeID string) bool {
 	return feature.StaleNodes.In(h.settings) && slices.Contains(h.settings.GetManagerIds(), nodeID)
 }
 
-// unreachable returns the nodes to avoid. A peer counts as silent only while it or this node has no session. Without
-// probes, every down peer does, and a replaced peer gets none.
+// unreachable returns the nodes to avoid. A peer counts as silent only while it or this node has no session. A down peer
+// that is not probed always does: because it was replaced, or because there are no probes.
 func (w *Worker) unreachable(h *desiredState, isLeaderless bool) (u ingress.Unreachable) {
 	if w.cfg.Paths != nil {
 		u = w.cfg.Paths.Unreachable()
@@ -57,7 +57,8 @@ func (w *Worker) unreachable(h *desiredState, isLeaderless bool) (u ingress.Unre
 	silent := replacedPeers(h, w.dataAddr)
 	for id, p := range h.peers {
 		isSuspect := p.GetStaleSince() != nil || isLeaderless
-		if u.Silent[id] && isSuspect || w.cfg.Paths == nil && p.GetDown() {
+		isPresumedDead := w.cfg.Paths == nil && p.GetDown()
+		if u.Silent[id] && isSuspect || isPresumedDead {
 			silent[id] = true
 		}
 	}
@@ -119,7 +120,8 @@ func (s *stalePeers) apply(w *ingress.Want, h *desiredState, silent map[string]b
 	for i := range w.Nodes {
 		n := &w.Nodes[i]
 		p := s.byID[n.ID]
-		if n.Stale = p != nil && p.applies(now); !n.Stale || !p.isGuarded(now) {
+		n.Stale = p != nil && p.applies(now)
+		if !n.Stale || !p.isGuarded(now) {
 			continue
 		}
 		if n.Down && silent[n.ID] {

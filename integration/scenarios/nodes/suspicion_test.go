@@ -18,7 +18,7 @@ import (
 
 const (
 	slowStart = 25 * time.Second
-	// settleTime is longer than any replacement or probation in these tests.
+	// settleTime is longer than any replacement or hold-down in these tests.
 	settleTime = 3 * time.Minute
 )
 

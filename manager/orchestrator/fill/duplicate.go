@@ -12,8 +12,8 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// maxProbation limits how long a returned node must stay up before the replacement of its task is removed.
-const maxProbation = time.Minute
+// maxHoldDown limits how long a returned node must stay up before the replacement of its task is removed.
+const maxHoldDown = time.Minute
 
 // deduplicate keeps the best task of each version and removes the duplicates. Duplicates exist after a down node has
 // returned, after a canceled drain, or after a proposal that was applied although it seemed to fail.
@@ -54,22 +54,22 @@ func isHealthy(t *clusterpb.Task) bool {
 // runs without serving may be restarting after a reboot, or may never become ready again.
 func (p planner) isStillNeeded(duplicate, winner *clusterpb.Task) bool {
 	isAiling := winner.GetStatus().GetState() == lifecycle.Running && !isHealthy(winner)
-	return (isAiling || p.probationLeft(winner, duplicate) > 0) && hasNode(duplicate) && takeover.IsStateless(p.svc)
+	return (isAiling || p.holdDownLeft(winner, duplicate) > 0) && hasNode(duplicate) && takeover.IsStateless(p.svc)
 }
 
-// probationLeft returns how much longer the returned node of t must stay up before a duplicate of t is removed. The node
+// holdDownLeft returns how much longer the returned node of t must stay up before a duplicate of t is removed. The node
 // must stay up for longer than it was away, which is the age of the replacement at the return. Otherwise a node that is
 // down most of the time would cancel each replacement of a task that starts slowly.
-func (p planner) probationLeft(t, duplicate *clusterpb.Task) time.Duration {
+func (p planner) holdDownLeft(t, duplicate *clusterpb.Task) time.Duration {
 	returned, ok := p.returnedAt(t)
 	if !ok {
 		return 0
 	}
-	probation := returnGrace
+	holdDown := returnGrace
 	if away := returned.Sub(duplicate.GetCreatedAt().AsTime()); away > 0 && lifecycle.NewestFirst(duplicate, t) < 0 {
-		probation = min(2*returnGrace+away, maxProbation) // a node is marked down only one lease after it has left
+		holdDown = min(2*returnGrace+away, maxHoldDown) // a node is marked down only one lease after it has left
 	}
-	return returned.Add(probation).Sub(p.now)
+	return returned.Add(holdDown).Sub(p.now)
 }
 
 // version returns the key that identifies duplicate tasks. All up-to-date tasks share one key,

@@ -66,8 +66,8 @@ func (p planner) stopStranded(stranded, placed []*clusterpb.Task) (changes []*ra
 }
 
 // isReplaced reports whether a stranded task is no longer needed. A stateless task is needed until another task serves,
-// and any other task until another task has a node. So is a stateless task that did not serve and shares its slot only
-// with other versions: the rollout would otherwise wait for it instead of replacing it.
+// and any other task until another task has a node. The second rule also applies to a stateless task that did not serve
+// and shares its slot only with other versions, because the rollout would otherwise wait for it instead of replacing it.
 func (p planner) isReplaced(t *clusterpb.Task, placed []*clusterpb.Task) bool {
 	hasOwnSuccessor := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return p.version(next) == p.version(t) })
 	if takeover.IsStateless(p.svc) && (lifecycle.Serving(t) || hasOwnSuccessor) {
@@ -127,7 +127,7 @@ func (p planner) graceLeft(t *clusterpb.Task) time.Duration {
 	return max(0, n.GetStatus().GetSince().AsTime().Add(returnGrace).Sub(p.now))
 }
 
-// nextGraceEnd returns the delay until the next grace period or probation ends in a slot with several tasks, or 0.
+// nextGraceEnd returns the delay until the next grace period or hold-down ends in a slot with several tasks, or 0.
 func (p planner) nextGraceEnd(slots []slot.Slot) (again time.Duration) {
 	for _, s := range slots {
 		if len(s.Tasks) < 2 || p.marks.Marked(s.Number) {
@@ -137,7 +137,7 @@ func (p planner) nextGraceEnd(slots []slot.Slot) (again time.Duration) {
 		for _, t := range wanted {
 			again = sooner(again, p.graceLeft(t))
 			for _, other := range wanted {
-				again = sooner(again, p.probationLeft(t, other))
+				again = sooner(again, p.holdDownLeft(t, other))
 			}
 		}
 	}

@@ -29,7 +29,7 @@ func priorObstacle(svc *clusterpb.Service, s slot.Slot, nodes slot.Nodes) string
 }
 
 // withoutLost drops the tasks of down and removed nodes. Such a task can keep the desired state RUNNING until its
-// replacement serves, but the lost task serves no traffic.
+// replacement serves, but it gets connections only as a last resort.
 func withoutLost(tasks []*clusterpb.Task, nodes slot.Nodes) []*clusterpb.Task {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t *clusterpb.Task) bool { return slot.Lost(t, nodes) != "" })
 }

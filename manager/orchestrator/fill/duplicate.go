@@ -51,10 +51,12 @@ func isHealthy(t *clusterpb.Task) bool {
 }
 
 // isStillNeeded reports whether a duplicate stays for now, because the slot cannot rely on the winner yet. A winner that
-// runs without serving may be restarting after a reboot, or may never become ready again.
+// runs without serving may be restarting after a reboot, or may never become ready again. The winner's node is down only
+// if both are pods that wait for their nodes.
 func (p planner) isStillNeeded(duplicate, winner *clusterpb.Task) bool {
 	isAiling := winner.GetStatus().GetState() == lifecycle.Running && !isHealthy(winner)
-	return (isAiling || p.holdDownLeft(winner, duplicate) > 0) && hasNode(duplicate) && takeover.IsStateless(p.svc)
+	isUnreliable := isAiling || slot.Lost(winner, p.nodes.Node) != "" || p.holdDownLeft(winner, duplicate) > 0
+	return isUnreliable && hasNode(duplicate) && takeover.IsStateless(p.svc)
 }
 
 // holdDownLeft returns how much longer the returned node of t must stay up before a duplicate of t is removed. The node

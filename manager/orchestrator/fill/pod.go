@@ -84,11 +84,11 @@ func (p planner) survivesShutdown(t *clusterpb.Task) bool {
 
 // waitsForNode reports whether a pod keeps its slot although its node is down. A Deployment's new pod does not while
 // the rollout depends on it.
-func (p planner) waitsForNode(t *clusterpb.Task) bool {
+func (p planner) waitsForNode(t *clusterpb.Task, s slot.Slot) bool {
 	if n, _ := p.nodes.Node(t.GetNodeId()); !lifecycle.Down(n) || !p.outlastsOutages(t.GetSpec()) || p.reasonToLeave(t) != "" {
 		return false
 	}
-	if p.expired(t) != "" {
+	if p.expired(t) != "" || p.hasLiveDuplicate(t, s) {
 		return false
 	}
 	if kubepod.IsBare(p.svc) || spec.IsOrdered(p.svc.GetSpec()) || rollout.IsOver(p.svc.GetUpdate().GetState()) {
@@ -96,6 +96,13 @@ func (p planner) waitsForNode(t *clusterpb.Task) bool {
 	}
 	progress := rollout.Progress(p.svc.GetUpdate(), t.GetSlot())
 	return progress == nil || progress.GetDoneAt() != nil || p.dates.OutOfDate(t)
+}
+
+// hasLiveDuplicate reports whether a stateless task shares its slot with a task of its version on a node that is up.
+func (p planner) hasLiveDuplicate(t *clusterpb.Task, s slot.Slot) bool {
+	return takeover.IsStateless(p.svc) && slices.ContainsFunc(s.Wanted(), func(other *clusterpb.Task) bool {
+		return hasNode(other) && slot.Lost(other, p.nodes.Node) == "" && p.version(other) == p.version(t)
+	})
 }
 
 // retryJobPod refills a slot of a Kubernetes Job. The next pod is created only when it may start, because losing a

@@ -24,7 +24,7 @@ func (p planner) reconcileSlot(s slot.Slot) (changes []*raftpb.Change) {
 	var placed, leaving, stranded []*clusterpb.Task
 	for _, t := range s.Wanted() {
 		switch lost := slot.Lost(t, p.nodes.Node); {
-		case p.waitsForNode(t):
+		case p.waitsForNode(t, s):
 			placed = append(placed, t)
 		case p.isStranded(t):
 			stranded = append(stranded, t)

@@ -277,6 +277,19 @@ func TestExpiredPodStaysUntilItsReplacementServes(t *testing.T) {
 	}
 }
 
+func TestServingPodOutlivesPodOnFlappingNode(t *testing.T) {
+	w := newPods(t, deployment, stay(unreachable, "limit {seconds: 300}"))
+	w.pass(time.Hour)
+	w.disconnect()
+	w.Now = w.Now.Add(300 * time.Second)
+	w.Settle(fill.Controller(w.ID), scheduler.Controller(), restart.Controller())
+	w.Now = w.Now.Add(time.Second)
+	w.reconnect()
+	w.expect(time.Second, "A B")
+	w.disconnect()
+	w.expect(time.Second, "a B")
+}
+
 func TestStatefulPodIsNeverDuplicated(t *testing.T) {
 	for _, release := range []func(*pods){(*pods).reconnect, (*pods).removeNode, func(w *pods) { w.taint("node.kubernetes.io/out-of-service") }} {
 		w := newPods(t, statefulSet)

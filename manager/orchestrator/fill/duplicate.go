@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -45,9 +46,10 @@ func compareProgress(a, b *clusterpb.Task) int {
 	return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.GetStatus().GetState(), b.GetStatus().GetState()))
 }
 
-// isHealthy reports whether a task served and was not unhealthy at its last report.
+// isHealthy reports whether a task served at its last report, was not unhealthy, and listened where earlier tasks did.
 func isHealthy(t *clusterpb.Task) bool {
-	return lifecycle.Serving(t) && t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
+	isUnhealthy := t.GetStatus().GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY
+	return lifecycle.Serving(t) && !isUnhealthy && len(listening.MissedAll(t)) == 0
 }
 
 // isStillNeeded reports whether a duplicate stays for now, because the slot cannot rely on the winner yet. A winner that

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
@@ -71,7 +72,10 @@ func (p planner) stopStranded(stranded, placed []*clusterpb.Task) (changes []*ra
 func (p planner) isReplaced(t *clusterpb.Task, placed []*clusterpb.Task) bool {
 	hasOwnSuccessor := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return p.version(next) == p.version(t) })
 	if takeover.IsStateless(p.svc) && (lifecycle.Serving(t) || hasOwnSuccessor) {
-		return slices.ContainsFunc(placed, p.isKnownToServe)
+		return slices.ContainsFunc(placed, func(next *clusterpb.Task) bool {
+			missed := listening.Common(listening.Missed(next), listening.Open(t))
+			return p.isKnownToServe(next) && len(missed) == 0
+		})
 	}
 	return slices.ContainsFunc(placed, hasNode)
 }

@@ -99,7 +99,8 @@ func (p planner) removeFailedReplacements(s slot.Slot) (changes []*raftpb.Change
 		return nil
 	}
 	for _, t := range s.Tasks[:slices.Index(s.Tasks, survivor)] {
-		if t.GetDesired() == lifecycle.Shutdown && t.GetSpecVersion() == survivor.GetSpecVersion() {
+		isReplacement := t.GetSpecVersion() == survivor.GetSpecVersion() && t.GetId() != p.svc.GetRebalance().GetTaskId()
+		if isReplacement && lifecycle.Raises(t.GetDesired(), lifecycle.Remove) {
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, reasonRecalled))
 		}
 	}

@@ -111,7 +111,8 @@ func retire(s slot.Slot, changes []*raftpb.Change) []*raftpb.Change {
 	}
 	for _, t := range s.Tasks {
 		left := !followed && slices.Contains(newest, t)
-		if !left && t.GetDesired() <= lifecycle.Running && lifecycle.Ended(t.GetStatus().GetState()) {
+		isChanged := func(c *raftpb.Change) bool { return c.GetSetDesired().GetId() == t.GetId() }
+		if !left && t.GetDesired() <= lifecycle.Running && lifecycle.Ended(t.GetStatus().GetState()) && !slices.ContainsFunc(changes, isChanged) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, ""))
 		}
 	}

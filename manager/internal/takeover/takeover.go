@@ -15,19 +15,21 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// IsStateless reports whether the tasks of a slot are interchangeable. They are not in a job, an ordered service, a
-// bare Pod or a service with a single writer. The update order does not matter, because a partitioned node keeps its
-// task running in either order.
-func IsStateless(svc *clusterpb.Service) bool {
+// IsStateless reports whether t and its replacement are interchangeable. They are not in a job, an ordered service or a
+// bare Pod, or if the spec of the service or of t has a single writer. The update order does not matter, because a
+// partitioned node keeps its task running in either order.
+func IsStateless(svc *clusterpb.Service, t *clusterpb.Task) bool {
 	s := svc.GetSpec()
-	return !spec.IsJob(s) && !spec.IsOrdered(s) && !kubepod.IsBare(svc) && len(spec.SingleWriterStorage(s)) == 0
+	own := &clusterpb.ServiceSpec{Mode: s.GetMode(), Task: t.GetSpec()}
+	hasWriter := len(spec.SingleWriterStorage(s)) > 0 || len(spec.SingleWriterStorage(own)) > 0
+	return !spec.IsJob(s) && !spec.IsOrdered(s) && !kubepod.IsBare(svc) && !hasWriter
 }
 
 // StartsFirst reports whether the held task t may start although its predecessor has not been requested to stop. It may
 // if the predecessor's node is down, or has returned and must give up the task anyway.
 func StartsFirst(svc *clusterpb.Service, t, old *clusterpb.Task, nodes slot.Nodes) bool {
 	isElsewhere := t.GetNodeId() != "" && t.GetNodeId() != old.GetNodeId()
-	if !isElsewhere || !slot.StandsBy(t, old) || !IsStateless(svc) {
+	if !isElsewhere || !slot.StandsBy(t, old) || !IsStateless(svc, old) {
 		return false
 	}
 	if n, _ := nodes(old.GetNodeId()); lifecycle.Down(n) {

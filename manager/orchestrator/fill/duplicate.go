@@ -58,7 +58,7 @@ func isHealthy(t *clusterpb.Task) bool {
 func (p planner) isStillNeeded(duplicate, winner *clusterpb.Task) bool {
 	isAiling := winner.GetStatus().GetState() == lifecycle.Running && !isHealthy(winner)
 	isUnreliable := isAiling || slot.Lost(winner, p.nodes.Node) != "" || p.holdDownLeft(winner, duplicate) > 0
-	return isUnreliable && hasNode(duplicate) && takeover.IsStateless(p.svc)
+	return isUnreliable && hasNode(duplicate) && takeover.IsStateless(p.svc, winner)
 }
 
 // holdDownLeft returns how much longer the returned node of t must stay up before a duplicate of t is removed. The node
@@ -95,7 +95,7 @@ func (p planner) removeFailedReplacements(s slot.Slot) (changes []*raftpb.Change
 	survivor := wanted[0]
 	_, hasReturned := p.returnedAt(survivor)
 	mayStay := hasReturned && p.reasonToLeave(survivor) == ""
-	if !mayStay || !takeover.IsStateless(p.svc) {
+	if !mayStay || !takeover.IsStateless(p.svc, survivor) {
 		return nil
 	}
 	for _, t := range s.Tasks[:slices.Index(s.Tasks, survivor)] {

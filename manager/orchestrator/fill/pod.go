@@ -55,7 +55,7 @@ func (p planner) expired(t *clusterpb.Task) string {
 
 // awaitsReplacement reports whether a pod that has expired for a reason is stopped only once its replacement serves.
 func (p planner) awaitsReplacement(t *clusterpb.Task, reason string) bool {
-	getsReplacement := takeover.IsStateless(p.svc) && !p.svc.GetSpec().GetOrphaned()
+	getsReplacement := takeover.IsStateless(p.svc, t) && !p.svc.GetSpec().GetOrphaned()
 	return reason == kubepod.NodeDown && getsReplacement && p.isStranded(t)
 }
 
@@ -100,7 +100,7 @@ func (p planner) waitsForNode(t *clusterpb.Task, s slot.Slot) bool {
 
 // hasLiveDuplicate reports whether a stateless task shares its slot with a task of its version on a node that is up.
 func (p planner) hasLiveDuplicate(t *clusterpb.Task, s slot.Slot) bool {
-	return takeover.IsStateless(p.svc) && slices.ContainsFunc(s.Wanted(), func(other *clusterpb.Task) bool {
+	return takeover.IsStateless(p.svc, t) && slices.ContainsFunc(s.Wanted(), func(other *clusterpb.Task) bool {
 		return hasNode(other) && slot.Lost(other, p.nodes.Node) == "" && p.version(other) == p.version(t)
 	})
 }

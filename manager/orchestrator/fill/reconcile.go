@@ -88,7 +88,7 @@ func (p planner) reasonToLeaveAmong(t *clusterpb.Task, nodes slot.Nodes) string 
 func (p planner) planUnavailableNode(s slot.Slot, n *clusterpb.Node) (changes []*raftpb.Change) {
 	reason := slot.Emptied(n)
 	for _, t := range s.Wanted() {
-		mayServe := lifecycle.Serving(t) || lifecycle.Unready(t) || p.isStranded(t) && takeover.IsStateless(p.svc)
+		mayServe := lifecycle.Serving(t) || lifecycle.Unready(t) || p.isStranded(t) && takeover.IsStateless(p.svc, t)
 		switch {
 		case reason != "" && !p.survivesShutdown(t):
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, reason))
@@ -164,7 +164,7 @@ func (p planner) refill(s slot.Slot, leaving, stranded []*clusterpb.Task) []*raf
 	changes := p.stopLeaving(leaving, nil)
 	if old := p.incumbent(leaving, stranded); old != nil {
 		hasFailed := lifecycle.EndedByItself(last.GetStatus().GetState()) && last.GetSpecVersion() == next.SpecVersion
-		if hasFailed && takeover.IsStateless(p.svc) { // last is an earlier replacement for old
+		if hasFailed && takeover.IsStateless(p.svc, old) { // last is an earlier replacement for old
 			return append(changes, restart.After(next, s, p.id, p.now)...)
 		}
 		t := next.Successor(p.id(), s, last, p.now)

@@ -40,7 +40,7 @@ func (p planner) isStranded(t *clusterpb.Task) bool {
 	if !ok || !lifecycle.Down(n) || t.GetStatus().GetState() < lifecycle.Starting || t.GetCanary() {
 		return false
 	}
-	return p.reasonToLeave(t) == "" || takeover.IsStateless(p.svc) && slot.Overlaps(p.svc) && !slot.Stopping(t, p.nodes.Node)
+	return p.reasonToLeave(t) == "" || takeover.IsStateless(p.svc, t) && slot.Overlaps(p.svc) && !slot.Stopping(t, p.nodes.Node)
 }
 
 // incumbent returns the task that keeps running while the slot gets a standby, or nil.
@@ -71,7 +71,7 @@ func (p planner) stopStranded(stranded, placed []*clusterpb.Task) (changes []*ra
 // and shares its slot only with other versions, because the rollout would otherwise wait for it instead of replacing it.
 func (p planner) isReplaced(t *clusterpb.Task, placed []*clusterpb.Task) bool {
 	hasOwnSuccessor := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return p.version(next) == p.version(t) })
-	if takeover.IsStateless(p.svc) && (lifecycle.Serving(t) || hasOwnSuccessor) {
+	if takeover.IsStateless(p.svc, t) && (lifecycle.Serving(t) || hasOwnSuccessor) {
 		return slices.ContainsFunc(placed, func(next *clusterpb.Task) bool {
 			missed := listening.Common(listening.Missed(next), listening.Open(t))
 			return p.isKnownToServe(next) && len(missed) == 0

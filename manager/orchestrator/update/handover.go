@@ -90,7 +90,7 @@ func (p *planner) taskToKeep(s slot.Slot) *clusterpb.Task {
 		return nil
 	case isPod && !p.overlaps():
 		return nil // a strategy without a surge allows no additional pod
-	case kept == nil && (isPod || takeover.IsStateless(p.svc)):
+	case kept == nil && (isPod || takeover.IsStateless(p.svc, mostProven(old))):
 		return mostProven(old) // its down node may return before the new task works
 	}
 	return kept

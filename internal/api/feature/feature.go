@@ -97,7 +97,7 @@ const (
 	NarrowGuards = Gate(format.Sixth) // overrides, warm-ups, used ports and checked rollbacks
 	Releases     = Gate(format.Sixth) // image updates of stacks, kept anonymous volumes and delayed retentions
 
-	StaleNodes = Gate(format.Seventh) // addresses have allocation times, and managers relay for nodes without a session
+	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 )
 
 // In reports whether a cluster has the feature. The argument is the cluster, or a message that repeats its format.

@@ -8,6 +8,7 @@ package takeover
 import (
 	"cmp"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -27,13 +28,15 @@ func IsStateless(svc *clusterpb.Service, t *clusterpb.Task) bool {
 
 // StartsFirst reports whether the held task t may start although its predecessor has not been requested to stop. It may
 // if the predecessor's node is down, or has returned and must give up the task anyway.
-func StartsFirst(svc *clusterpb.Service, t, old *clusterpb.Task, nodes slot.Nodes) bool {
+func StartsFirst(c *clusterpb.Cluster, svc *clusterpb.Service, t, old *clusterpb.Task, nodes slot.Nodes) bool {
 	isElsewhere := t.GetNodeId() != "" && t.GetNodeId() != old.GetNodeId()
 	if !isElsewhere || !slot.StandsBy(t, old) || !IsStateless(svc, old) {
 		return false
 	}
 	if n, _ := nodes(old.GetNodeId()); lifecycle.Down(n) {
-		return true
+		// A leader without the feature stops an outdated task only while its held successor is still READY.
+		isUpdate := t.GetSpecVersion() != old.GetSpecVersion() && slot.NewDates(svc, nodes).OutOfDate(old)
+		return !isUpdate || feature.StaleNodes.In(c)
 	}
 	mustLeave := cmp.Or(slot.Drained(old, nodes), slot.Expelled(old, svc, nodes), slot.Misplaced(old, svc, nodes)) != ""
 	return mustLeave && slot.Overlaps(svc) && t.GetSpecVersion() == old.GetSpecVersion()

@@ -38,7 +38,7 @@ func ControllerSince(id func() string, elected time.Time) *control.Controller {
 				return changes[:clustersize.Portion(len(changes), nodes)], 0 // the changes queue the service again
 			}
 			p := planner{svc: svc, nodes: s, dates: slot.NewDates(svc, s.Node), paths: reachability.Lazy(s.Nodes()), id: id, now: now, elected: elected}
-			p.haltsPods = feature.PodTermination.In(s.Cluster())
+			p.cluster, p.haltsPods = s.Cluster(), feature.PodTermination.In(s.Cluster())
 			p.marks, p.limit = cache.Of(s, key), math.MaxInt
 			tasks, steady := p.marks.Unmarked()
 			slots := slot.Group(slices.Values(tasks))
@@ -67,6 +67,8 @@ type planner struct {
 	dates *slot.Dates
 	id    func() string
 	paths func() reachability.Paths
+	// cluster determines the available features.
+	cluster *clusterpb.Cluster
 	// haltsPods is set if the nodes apply kubepod.SurvivesShutdown.
 	haltsPods bool
 	// marks has the slots that stay steady. omitted is their number if the plan omits them, and 0 otherwise.

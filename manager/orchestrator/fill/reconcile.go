@@ -139,12 +139,7 @@ func (p planner) stopLeaving(leaving, placed []*clusterpb.Task) (changes []*raft
 	stopsAtOnce := len(leaving) > 0 && !slot.Overlaps(p.svc) && !slot.HandsOver(p.svc)
 	for _, t := range leaving {
 		needed := lifecycle.Serving(t) || lifecycle.Unready(t) && !assigned
-		// Stop t once its held replacement has a node, because a held task starts only after its predecessor has
-		// stopped.
-		awaited := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool {
-			return hasNode(next) && slot.StandsBy(next, t) && !takeover.StartsFirst(p.svc, next, t, p.nodes.Node)
-		})
-		if serves || !needed || awaited || stopsAtOnce || noPlace && slot.Stopping(t, p.nodes.Node) {
+		if serves || !needed || p.blocksStandby(t, placed) || stopsAtOnce || noPlace && slot.Stopping(t, p.nodes.Node) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, p.reasonToLeave(t)))
 		}
 	}

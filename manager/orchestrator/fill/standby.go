@@ -59,11 +59,18 @@ func (p planner) incumbent(leaving, stranded []*clusterpb.Task) *clusterpb.Task 
 // stopStranded stops the stranded tasks that another task of their slot has replaced.
 func (p planner) stopStranded(stranded, placed []*clusterpb.Task) (changes []*raftpb.Change) {
 	for _, t := range stranded {
-		if p.isReplaced(t, placed) {
+		if p.isReplaced(t, placed) || p.blocksStandby(t, placed) {
 			changes = append(changes, slot.Desire(t, lifecycle.Shutdown, slot.Lost(t, p.nodes.Node)))
 		}
 	}
 	return changes
+}
+
+// blocksStandby reports whether t has a standby that has a node, and can start only after t is requested to stop.
+func (p planner) blocksStandby(t *clusterpb.Task, placed []*clusterpb.Task) bool {
+	return slices.ContainsFunc(placed, func(next *clusterpb.Task) bool {
+		return hasNode(next) && slot.StandsBy(next, t) && !takeover.StartsFirst(p.cluster, p.svc, next, t, p.nodes.Node)
+	})
 }
 
 // isReplaced reports whether a stranded task is no longer needed. A stateless task is needed until another task serves,

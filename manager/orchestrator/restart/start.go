@@ -40,6 +40,7 @@ func Controller() *control.Controller {
 
 // lookup is the part of the state that start reads.
 type lookup interface {
+	Cluster() *clusterpb.Cluster
 	Service(id string) (*clusterpb.Service, bool)
 	Task(id string) (*clusterpb.Task, bool)
 	Node(id string) (*clusterpb.Node, bool)
@@ -56,7 +57,7 @@ func start(t *clusterpb.Task, s lookup, now time.Time) (*raftpb.Change, time.Dur
 	}
 	if t.GetHold() {
 		svc, _ := s.Service(t.GetServiceId())
-		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) && !takeover.StartsFirst(svc, t, old, s.Node) {
+		if old, ok := s.Task(t.GetPredecessor()); ok && !slot.MayFollow(t, old, s.Node) && !takeover.StartsFirst(s.Cluster(), svc, t, old, s.Node) {
 			if t.GetDesired() == lifecycle.Pending { // the predecessor may be waiting for t to be prepared
 				return slot.Desire(t, lifecycle.Ready, ""), 0
 			}

@@ -35,7 +35,7 @@ func ControllerSince(s *state.State, elected time.Time) *control.Controller {
 }
 
 func newController(start coldStart) *control.Controller {
-	cache := newCaches()
+	cache, down := newCaches(), make(outages)
 	return &control.Controller{
 		Name:    "scheduler",
 		Keys:    func(*state.State) []string { return []string{onlyKey} },
@@ -46,7 +46,7 @@ func newController(start coldStart) *control.Controller {
 			if left > 0 { // a task that is bound to its node gains nothing by waiting
 				groups = slices.DeleteFunc(groups, func(g *group) bool { return !g.global && !g.resumes })
 			}
-			groups, awaited := withoutAwaited(s, groups, now)
+			groups, awaited := down.withoutAwaited(s, groups, now)
 			changes, again := plan(s, groups, cache, passLimit(s, groups), now)
 			return changes, sooner(again, sooner(left, awaited))
 		},

@@ -46,7 +46,7 @@ func NewTracker(goal Goal) *Tracker { return &Tracker{goal: goal} }
 // Look evaluates a view. The tracker keeps only timing state between calls, such as how long the tasks have been
 // running. The "now" argument provides the clock.
 func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report {
-	svc, tasks := v.GetService(), v.GetTasks()
+	svc := v.GetService()
 	if svc == nil {
 		return Report{Verdict: Removed}
 	}
@@ -59,7 +59,8 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 	if spec.IsJob(svc.GetSpec()) {
 		return evaluateJob(t.goal, v, now)
 	}
-	r := t.describe(v, now)
+	tasks := discountDownNodes(v)
+	r := t.describe(v, tasks, now)
 	done, gaveUp, ids := 0, false, []string(nil)
 	for _, s := range r.Slots {
 		if s.Canary {
@@ -93,8 +94,8 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 }
 
 // describe returns the report of a view without its counts and its verdict.
-func (t *Tracker) describe(v *controlpb.FollowServiceResponse, now time.Time) Report {
-	svc, tasks := v.GetService(), v.GetTasks()
+func (t *Tracker) describe(v *controlpb.FollowServiceResponse, tasks []*clusterpb.Task, now time.Time) Report {
+	svc := v.GetService()
 	u := svc.GetUpdate()
 	r := Report{
 		Desired: int(svc.GetSpec().GetReplicated().GetReplicas()),

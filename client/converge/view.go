@@ -33,7 +33,9 @@ func (a *Assembler) Add(r *controlpb.FollowServiceResponse) *controlpb.FollowSer
 	if r.GetMore() {
 		return nil
 	}
-	view := &controlpb.FollowServiceResponse{Service: r.GetService(), Routed: r.GetRouted(), Desired: r.GetDesired(), Stopping: r.GetStopping()}
+	view := &controlpb.FollowServiceResponse{
+		Service: r.GetService(), Routed: r.GetRouted(), Desired: r.GetDesired(), Stopping: r.GetStopping(), DownNodes: r.GetDownNodes(),
+	}
 	for _, id := range slices.Sorted(maps.Keys(a.tasks)) {
 		view.Tasks = append(view.Tasks, a.tasks[id])
 	}

@@ -58,6 +58,8 @@ type followStream struct {
 	at uint64
 	// rollout is the last rollout status sent.
 	rollout *clusterpb.UpdateStatus
+	// downNodes are the last down nodes sent.
+	downNodes []string
 	// message is the next message to send.
 	message *controlpb.FollowServiceResponse
 	size    page.Size
@@ -104,6 +106,8 @@ func (f *followStream) sendUpdate(st *state.State, changed map[string]struct{}) 
 	f.message.Service = withoutLargeFields(svc)
 	f.message.Desired, _ = f.server.Tally(st, svc)
 	f.message.Stopping = countStopping(st, svc)
+	f.downNodes = downNodes(st, f.id)
+	f.message.DownNodes = f.downNodes
 	f.at = max(f.at, svc.GetVersion(), svc.GetUpdate().GetVersion())
 	mark, _ := f.server.LowWaterMark()
 	f.message.Routed = mark >= f.at
@@ -122,6 +126,23 @@ func countStopping(st *state.State, svc *clusterpb.Service) (count uint32) {
 		}
 	}
 	return count
+}
+
+// downNodes returns the sorted IDs of the down nodes that have a task of the service that should run.
+func downNodes(st *state.State, serviceID string) (ids []string) {
+	for n := range st.Nodes() {
+		if !lifecycle.Down(n) {
+			continue
+		}
+		for t := range st.TasksOn(n.GetId()) {
+			if t.GetServiceId() == serviceID && lifecycle.Wanted(t) {
+				ids = append(ids, n.GetId())
+				break
+			}
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // flushIfFull sends the message if it is full.
@@ -183,16 +204,20 @@ func (f *followStream) wait(routed bool) (changed map[string]struct{}, gone bool
 // filterChanges returns the service's tasks among refs. relevant reports whether refs include the
 // service, one of its tasks, or a node that affects the service. Nodes affect two kinds of service. A
 // global service runs on every node, and a service that is paused to zero waits for the nodes to stop
-// its tasks.
+// its tasks. Any other service is affected only if the node of a task goes down or returns.
 func (f *followStream) filterChanges(st *state.State, refs map[state.Ref]struct{}) (tasks map[string]struct{}, relevant bool) {
 	svc, _ := st.Service(f.id)
 	tasks = make(map[string]struct{})
+	hasNode := false
 	for ref := range refs {
-		relevant = relevant || ref.Kind == state.KindNode && (spec.IsGlobal(svc.GetSpec()) || svc.GetPausedToZero())
+		hasNode = hasNode || ref.Kind == state.KindNode
 		if ref.Owner == f.id {
 			tasks[ref.ID] = struct{}{}
 		}
 		relevant = relevant || ref.ID == f.id || ref.Owner == f.id
+	}
+	if hasNode && !relevant {
+		relevant = spec.IsGlobal(svc.GetSpec()) || svc.GetPausedToZero() || !slices.Equal(f.downNodes, downNodes(st, f.id))
 	}
 	return tasks, relevant
 }

@@ -83,6 +83,41 @@ func TestFollowService(t *testing.T) {
 	checkRedacted(t, first, second, last)
 }
 
+func TestFollowReportsDownNodes(t *testing.T) {
+	store := storetest.New(t)
+	commit := func(changes ...*raftpb.Change) {
+		t.Helper()
+		if err := store.Propose(t.Context(), changes...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	observe := func(id string, to clusterpb.NodeStatus_State) *raftpb.Change {
+		return state.ObserveNode(&raftpb.ObserveNode{Id: id, Status: &clusterpb.NodeStatus{State: to}})
+	}
+	for _, id := range []string{"used", "empty"} {
+		commit(state.PutNode(&raftpb.PutNode{Id: id, Spec: &clusterpb.NodeSpec{}, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}))
+		commit(observe(id, clusterpb.NodeStatus_STATE_DOWN))
+	}
+	commit(state.PutService(&raftpb.PutService{Id: "s1", Spec: specNamed("web")}))
+	commit(state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1", Slot: 1, NodeId: "used", Desired: lifecycle.Running}))
+	f := &follower{ctx: t.Context(), sent: make(chan *controlpb.FollowServiceResponse)}
+	done := make(chan error, 1)
+	go func() { done <- serve(store).FollowService(&controlpb.FollowServiceRequest{Service: "web"}, f) }()
+
+	if got := (<-f.sent).GetDownNodes(); !slices.Equal(got, []string{"used"}) {
+		t.Fatalf("the down nodes are %q, want the node with the task", got)
+	}
+	commit(observe("used", clusterpb.NodeStatus_STATE_READY))
+	if got := (<-f.sent).GetDownNodes(); len(got) > 0 {
+		t.Errorf("the down nodes are %q after the return", got)
+	}
+	commit(state.DeleteService("s1"))
+	<-f.sent
+	if err := <-done; err != nil {
+		t.Error(err)
+	}
+}
+
 // fakeLowWaterMark fakes the low-water mark: the highest state index that every live node has applied.
 type fakeLowWaterMark struct {
 	mu    sync.Mutex

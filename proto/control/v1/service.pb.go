@@ -2096,7 +2096,10 @@ type FollowServiceResponse struct {
 	Desired uint32 `protobuf:"varint,8,opt,name=desired,proto3" json:"desired,omitempty"`
 	// stopping applies to a service that is paused to zero. It counts the tasks that have not stopped yet, on
 	// nodes that are up.
-	Stopping      uint32 `protobuf:"varint,12,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Stopping uint32 `protobuf:"varint,12,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// down_nodes are the IDs of the down nodes that have a task of the service that should run. The status of such a task
+	// is its last report.
+	DownNodes     []string `protobuf:"bytes,13,rep,name=down_nodes,json=downNodes,proto3" json:"down_nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2192,6 +2195,13 @@ func (x *FollowServiceResponse) GetStopping() uint32 {
 		return x.Stopping
 	}
 	return 0
+}
+
+func (x *FollowServiceResponse) GetDownNodes() []string {
+	if x != nil {
+		return x.DownNodes
+	}
+	return nil
 }
 
 var File_control_v1_service_proto protoreflect.FileDescriptor
@@ -2342,7 +2352,7 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"6\n" +
 	"\x14FollowServiceRequest\x12\x1e\n" +
-	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\xb8\x02\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\xd7\x02\n" +
 	"\x15FollowServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12&\n" +
 	"\x05tasks\x18\x02 \x03(\v2\x10.cluster.v1.TaskR\x05tasks\x12\x16\n" +
@@ -2352,7 +2362,9 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\bprogress\x18\x06 \x03(\v2\x16.cluster.v1.SlotUpdateR\bprogress\x12\x18\n" +
 	"\adropped\x18\a \x03(\rR\adropped\x12\x18\n" +
 	"\adesired\x18\b \x01(\rR\adesired\x12\x1a\n" +
-	"\bstopping\x18\f \x01(\rR\bstopping*\x80\x01\n" +
+	"\bstopping\x18\f \x01(\rR\bstopping\x12\x1d\n" +
+	"\n" +
+	"down_nodes\x18\r \x03(\tR\tdownNodes*\x80\x01\n" +
 	"\rResolveImages\x12\x1e\n" +
 	"\x1aRESOLVE_IMAGES_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16RESOLVE_IMAGES_CHANGED\x10\x01\x12\x19\n" +

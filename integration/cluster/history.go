@@ -168,26 +168,46 @@ func (c *checker) next(now *state.State) (problems []string) {
 	return problems
 }
 
-// stopsOnSuspicion reports the last serving task of a stateless service if it was stopped because its node is down.
-// The states must be consecutive, because a replacement may stop serving later.
+// stopsOnSuspicion reports the last serving task of a stateless service if it was stopped because its node is down,
+// or was removed in favor of a task on a down node. The states must be consecutive, because a replacement may stop
+// serving later.
 func stopsOnSuspicion(before, now *state.State) (problems []string) {
 	serves := func(t *clusterpb.Task) bool {
 		n, _ := now.Node(t.GetNodeId())
 		return lifecycle.TakesConnections(t, n)
 	}
 	for t := range now.Tasks() {
-		if t.GetDesiredReason() != kubepod.NodeDown || t.GetCanary() || slot.Stopping(t, now.Node) {
+		if t.GetDesired() <= lifecycle.Running || t.GetCanary() || slot.Stopping(t, now.Node) {
 			continue
 		}
 		old, _ := before.Task(t.GetId())
+		if !lifecycle.Serving(old) || t.GetDesiredReason() != kubepod.NodeDown && !yieldsToDownNode(t, now) {
+			continue
+		}
 		svc, ok := now.Service(t.GetServiceId())
 		mustLeave := cmp.Or(slot.Drained(t, now.Node), slot.Expelled(t, svc, now.Node), slot.Misplaced(t, svc, now.Node)) != ""
-		startsFirst := ok && isStateless(svc) && !svc.GetSpec().GetOrphaned() && (!mustLeave || slot.Overlaps(svc))
-		if startsFirst && lifecycle.Serving(old) && !slices.ContainsFunc(slices.Collect(now.TasksOf(svc.GetId())), serves) {
+		isWriter := len(spec.SingleWriterStorage(&clusterpb.ServiceSpec{Mode: svc.GetSpec().GetMode(), Task: t.GetSpec()})) > 0
+		startsFirst := ok && isStateless(svc) && !isWriter && !svc.GetSpec().GetOrphaned() && (!mustLeave || slot.Overlaps(svc))
+		if startsFirst && !slices.ContainsFunc(slices.Collect(now.TasksOf(svc.GetId())), serves) {
 			problems = append(problems, "the last serving task was stopped on a suspicion: "+Line(t))
 		}
 	}
 	return problems
+}
+
+// yieldsToDownNode reports whether t is being removed, while its slot keeps a task of its version on a down node.
+func yieldsToDownNode(t *clusterpb.Task, s *state.State) bool {
+	if t.GetDesired() != lifecycle.Remove {
+		return false
+	}
+	for other := range s.TasksOf(t.GetServiceId()) {
+		n, _ := s.Node(other.GetNodeId())
+		isDuplicate := other.GetSlot() == t.GetSlot() && other.GetSlotNodeId() == t.GetSlotNodeId() && other.GetSpecVersion() == t.GetSpecVersion()
+		if isDuplicate && lifecycle.Wanted(other) && lifecycle.Down(n) {
+			return true
+		}
+	}
+	return false
 }
 
 // addressViolations reports addresses that are assigned to more than one task or service, and tasks or services that

@@ -40,6 +40,8 @@ type guest struct {
 	t *testing.T
 	// kernelArgs are added to the kernel command line at the next boot.
 	kernelArgs string
+	// provokedKill is what systemd has logged in this boot about a process that the test made it kill.
+	provokedKill string
 	// host provides the guest's addresses, directory and switch port.
 	host   *nodes.Node
 	client *nodes.Client
@@ -199,7 +201,8 @@ func (g *guest) reboot() {
 	}
 	g.powerOn()
 	g.await("systemctl is-active muster", "active")
-	g.expect("journalctl -b -1 -o cat _PID=1 | grep -E 'timed out|Killing process|ordering cycle|muster.*remains running' || true", "")
+	g.expect("journalctl -b -1 -o cat _PID=1 | grep -E 'timed out|Killing process|ordering cycle|muster.*remains running' || true", g.provokedKill)
+	g.provokedKill = ""
 }
 
 func testdata(name string) string {

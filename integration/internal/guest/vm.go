@@ -214,6 +214,7 @@ func (s *scenario) freezeDaemon() {
 	daemon := s.must("systemctl show --value -p MainPID muster")
 	s.must("kill -STOP " + daemon)
 	s.await(timeouts, "1")
+	s.provokedKill = "muster.service: Killing process " + daemon + " (muster) with signal SIGABRT."
 	s.await("test -e /proc/"+daemon+" || systemctl is-active muster", "active")
 	s.awaitHealthy()
 	s.awaitServed(servicePort, s.host.Addr)

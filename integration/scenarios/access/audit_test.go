@@ -210,7 +210,7 @@ func TestAuditOfARecovery(t *testing.T) {
 // TestAuditedByDefault: a method that writes is audited unless this test lists it as routine.
 func TestAuditedByDefault(t *testing.T) {
 	// The operations on a connection of ConnectBuilder are recorded as UseBuilder.
-	routine := []string{"ConnectBuilder", "Introduce", "ReportEvents", "ResizeContainer", "ResizeSession", "Session", "WakeServices", "WriteVolatile"}
+	routine := []string{"AnnounceAddresses", "ConnectBuilder", "Introduce", "ReportEvents", "ResizeContainer", "ResizeSession", "Session", "WakeServices", "WriteVolatile"}
 	secret := []string{"BackupVolume", "CreateBackup", "CreateStaleBackup", "GetJoinToken", "GetUnlockKey", "ReadArchive", "SaveImages"}
 	scenario.ForEachMethod(func(name string, rule call.Rule) {
 		if name = path.Base(name); (rule.Write || slices.Contains(secret, name)) && rule.Audited == slices.Contains(routine, name) {

@@ -153,7 +153,6 @@ func TestStaleNodeReachesNoNewOwner(t *testing.T) {
 			}
 			l.update()
 			expectRefused()
-			l.expect(l.netnsOf(old), in(l.caller, l.network), 80, "refused")
 			l.expect(l.client, l.hostAddrs(101), 8111, "old saw")
 
 			l.edit = func(_ *Want, n *Node) { n.Silent = true }
@@ -186,6 +185,54 @@ func TestStaleNodeReachesNoNewOwner(t *testing.T) {
 			l.offer()
 			l.expect(from, l.virtual, 80, "refused")
 			l.expect(l.client, entry, 8111, "other saw")
+		})
+	}
+}
+
+// TestNewerTaskReachesAStaleNode covers the replacement of an application whose database is on the down node.
+func TestNewerTaskReachesAStaleNode(t *testing.T) {
+	for _, mode := range overlayModes() {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			l := newStaleLab(t, mode)
+			db, guarded := l.caller, l.task(stale, "guarded", l.network)
+			old := l.nodes[worker].tasks[0]
+			var allowed []netip.Prefix
+			for _, a := range in(old, l.network) {
+				allowed = append(allowed, netip.PrefixFrom(a, a.BitLen()))
+			}
+			l.nodes[stale].guards = []Guard{{Tasks: in(guarded, l.network), Callers: []Caller{{From: allowed}}}}
+			l.balance(db)
+			l.apply()
+			l.in(l.nodes[stale].netns, "sysctl", "-qw", "net.ipv4.conf.all.rp_filter=2")
+			newer := l.task(worker, "newer", l.network)
+			l.edit = func(w *Want, n *Node) { // the address of "old" has a new owner too
+				w.Unknown = []Unknown{{Index: n.Index, Addrs: slices.Concat(desired.TaskAddrs(newer), desired.TaskAddrs(old)), Down: true}}
+			}
+			l.update()
+			expectNoResponse := func(from Task, to netip.Addr) {
+				t.Helper()
+				l.timeout = time.Second / 2
+				if got := l.get(l.netnsOf(from), "tcp", netip.AddrPortFrom(to, 80).String()); strings.Contains(got, "saw") {
+					t.Errorf("from %s to %s: %q", from.ID, to, got)
+				}
+				l.timeout = 3 * time.Second
+			}
+			expectNoResponse(newer, l.virtual[0]) // a node without a relay accepts no gateway
+
+			l.offer()
+			expectNoResponse(old, in(guarded, l.network)[0])
+			if mode == "encrypted network" {
+				l.expect(l.netnsOf(newer), l.virtual, 80, "refused")
+				return
+			}
+			var gateways []netip.Addr
+			for _, subnet := range desired.NetworksByID(l.networks)[l.network].Subnets {
+				gateways = append(gateways, subnet.Addr().Next())
+			}
+			l.expect(l.netnsOf(newer), l.virtual, 80, "caller saw", gateways...)
+			l.expect(l.netnsOf(newer), l.hostAddrs(102), 8111, "caller saw")
+			l.expect(l.netnsOf(newer), gateways, 80, "refused")
 		})
 	}
 }

@@ -122,6 +122,8 @@ func TestElementLengthsMatchSetTypes(t *testing.T) {
 		PutUnknownFrom(table, 1, first)
 		PutUnknownTo(table, first, first)
 		PutRetired(table, first)
+		PutUnknownAs(table, first, first, first)
+		PutGateway(table, first)
 		for name, s := range table.Sets {
 			if len(s.Elements) == 0 && !isSetByPackets(table.ID, name) {
 				t.Errorf("family %d: no element of set %s was tested", fam, name)

@@ -348,6 +348,7 @@ func outbound(f family, n Names) []Rule {
 			pick(Itself), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
 		}),
 		rule(f.nft, "masquerade hairpin traffic", f.pair(), []expr.Any{in(Hairpin, false)}, masquerade()),
+		translateUnknownClients(f, n),
 		// A relayed connection to a VIP keeps its source, so that network policies apply.
 		rule(f.nft, "keep source within a network", n.toNodes(), f.pair(), []expr.Any{in(Together, false)}, verdict(expr.VerdictAccept)),
 		// Masquerade a connection that comes from another node's task and goes on to a remote task. The

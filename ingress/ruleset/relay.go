@@ -30,6 +30,7 @@ const (
 const (
 	currentRelay   = "relay"           // address family → mark of the manager whose offer is in force; set by packets
 	relayAddr      = "relay_addr"      // address family → tunnel address of that manager; set by packets
+	hasRelay       = "has_relay"       // address family, while an offer is in force, because a map has no inverted lookup; set by packets
 	markedDown     = "marked_down"     // address family, while a notice is in force; set by packets
 	managers       = "managers"        // MAC of the other nodes that are managers
 	managerMarks   = "manager_marks"   // MAC . mark of the same nodes
@@ -42,6 +43,7 @@ func relaySets(f family) []nftables.Set {
 	return []nftables.Set{
 		{Name: currentRelay, KeyType: nftables.TypeNFProto, IsMap: true, DataType: nftables.TypeMark, Dynamic: true, HasTimeout: true, Timeout: offerLifetime},
 		{Name: relayAddr, KeyType: nftables.TypeNFProto, IsMap: true, DataType: f.addrType, Dynamic: true, HasTimeout: true, Timeout: relayAddrLifetime},
+		{Name: hasRelay, KeyType: nftables.TypeNFProto, Dynamic: true, HasTimeout: true, Timeout: offerLifetime},
 		{Name: markedDown, KeyType: nftables.TypeNFProto, Dynamic: true, HasTimeout: true, Timeout: noticeLifetime},
 		{Name: managers, KeyType: nftables.TypeEtherAddr},
 		{Name: managerMarks, KeyType: nftables.MustConcatSetType(nftables.TypeEtherAddr, nftables.TypeMark), Concatenation: true},
@@ -53,7 +55,7 @@ func relaySets(f family) []nftables.Set {
 
 // isSetByPackets reports whether the elements of a set are not part of the desired state.
 func isSetByPackets(id ID, set string) bool {
-	return id.Name == Mesh && (set == currentRelay || set == relayAddr || set == markedDown)
+	return id.Name == Mesh && slices.Contains([]string{currentRelay, relayAddr, hasRelay, markedDown}, set)
 }
 
 // PutManager accepts the offers of the node with the given index, and the connections that it relays.
@@ -112,6 +114,7 @@ func acceptSignals(f family, n Names) []Rule {
 		rule(f.nft, "extend offer to relay", is(reserved.Offer), loadRelay(), setMark(), store(unix.NFT_DYNSET_OP_UPDATE), []expr.Any{
 			loadFamily(), f.addr(false, 1),
 			&expr.Dynset{SrcRegKey: reg(0), SrcRegData: reg(1), SetName: relayAddr, Operation: unix.NFT_DYNSET_OP_UPDATE},
+			loadFamily(), &expr.Dynset{SrcRegKey: reg(0), SetName: hasRelay, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		}),
 		rule(f.nft, "accept notice that this node is down", is(reserved.Notice), []expr.Any{
 			sourceMAC(), in(silentNodes, true),
@@ -220,14 +223,17 @@ func acceptRelayedReplies(f family, n Names) Rule {
 }
 
 // dropForeignTasks drops a new connection whose source is a task that the sending node does not have, unless that node is
-// a manager that may relay for the task.
+// a manager that may relay for the task. A gateway is accepted from any node, but only while this node has a relay.
 func dropForeignTasks(f family, n Names) []Rule {
 	const purpose = "drop task source from wrong node"
 	isForeign := slices.Concat(n.fromNodes(), []expr.Any{f.addr(false, 0), in(Subnets, false)}, f.foreignSource())
+	isGateway, isTask := []expr.Any{f.addr(false, 0), in(gateways, false)}, []expr.Any{f.addr(false, 0), in(gateways, true)}
 	drop := append(counter(), verdict(expr.VerdictDrop)...)
 	return []Rule{
-		rule(f.nft, purpose, isForeign, []expr.Any{f.addr(false, 0), in(relayedTasks, true)}, drop),
-		rule(f.nft, purpose, isForeign, []expr.Any{sourceMAC(), in(managers, true)}, drop),
+		rule(f.nft, purpose, isForeign, isTask, []expr.Any{f.addr(false, 0), in(relayedTasks, true)}, drop),
+		rule(f.nft, purpose, isForeign, isTask, []expr.Any{sourceMAC(), in(managers, true)}, drop),
+		rule(f.nft, purpose, isGateway, isForeign, iifNot(n.Overlay), drop),
+		rule(f.nft, purpose, isGateway, isForeign, []expr.Any{loadFamily(), in(hasRelay, true)}, drop),
 	}
 }
 

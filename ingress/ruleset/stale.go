@@ -18,6 +18,8 @@ const (
 	silentNodes = "silent"       // MAC of a down node that does not respond to probes
 	unknownFrom = "unknown_from" // MAC of a stale node . local address or VIP that was allocated after its last update
 	unknownTo   = "unknown_to"   // tunnel address of a down node . such an address
+	unknownAs   = "unknown_as"   // the same key → gateway of the address's network, which the node accepts instead
+	gateways    = "gateways"     // host number 1 of each subnet, which no task has
 	retired     = "retired"      // addresses of the tasks on down nodes that should no longer run
 )
 
@@ -26,6 +28,8 @@ func staleSets(f family) []nftables.Set {
 		{Name: silentNodes, KeyType: nftables.TypeEtherAddr},
 		{Name: unknownFrom, KeyType: nftables.MustConcatSetType(nftables.TypeEtherAddr, f.addrType), Concatenation: true},
 		{Name: unknownTo, KeyType: nftables.MustConcatSetType(f.addrType, f.addrType), Concatenation: true},
+		{Name: unknownAs, KeyType: nftables.MustConcatSetType(f.addrType, f.addrType), Concatenation: true, IsMap: true, DataType: f.addrType},
+		{Name: gateways, KeyType: f.addrType},
 		{Name: retired, KeyType: f.addrType},
 	}
 }
@@ -45,6 +49,14 @@ func PutUnknownTo(t *Table, tunnel, a netip.Addr) {
 	t.put(unknownTo, string(tunnel.AsSlice())+string(a.AsSlice()), "")
 }
 
+// PutUnknownAs is like PutUnknownTo, but gives the connections a gateway as their source instead.
+func PutUnknownAs(t *Table, tunnel, a, gateway netip.Addr) {
+	t.put(unknownAs, string(tunnel.AsSlice())+string(a.AsSlice()), string(gateway.AsSlice()))
+}
+
+// PutGateway accepts a source address from all nodes, while this node has a relay.
+func PutGateway(t *Table, a netip.Addr) { t.put(gateways, string(a.AsSlice()), "") }
+
 // PutRetired rejects the connections to and from a task.
 func PutRetired(t *Table, task netip.Addr) { t.put(retired, string(task.AsSlice()), "") }
 
@@ -56,7 +68,8 @@ func rejectStale(f family, n Names) []Rule {
 		[]Rule{rule(f.nft, "node is down", fromSilent, []expr.Any{f.addr(true, 0), in(Subnets, false)}, verdict(expr.VerdictDrop))},
 		reject(f, "address is newer than the sender's tables", n.fromNodes(), []expr.Any{sourceMAC(), f.addr(true, 2), in(unknownFrom, false)}),
 		reject(f, "client was replaced", n.fromNodes(), []expr.Any{f.addr(false, 0), in(retired, false)}),
-		reject(f, "task was replaced", []expr.Any{f.addr(true, 0), in(retired, false)}))
+		reject(f, "task was replaced", []expr.Any{f.addr(true, 0), in(retired, false)}),
+		rejectNoEndpoint(f, []expr.Any{f.addr(true, 0), in(gateways, false)}))
 }
 
 // resetUnassigned is like rejectUnassigned, for other nodes. It leaves other protocols to the routes, because the probes
@@ -65,14 +78,26 @@ func resetUnassigned(f family, n Names) Rule {
 	return rule(f.nft, "no endpoint", l4proto(unix.IPPROTO_TCP), n.fromNodes(), toUnassigned(f), []expr.Any{&expr.Reject{Type: tcpReset}})
 }
 
-// rejectUnknownClients rejects the connections to a down node's tasks from addresses that are newer than its tables. The
-// node would drop them, or apply the network policy for the address's previous owner.
-func rejectUnknownClients(f family, n Names) []Rule {
+// nexthopAndSource loads a key of unknownTo or unknownAs.
+func (f family) nexthopAndSource() []expr.Any {
 	nexthop := &expr.Rt{Register: reg(0), Key: expr.RtNexthop4}
 	if f.nft == nftables.TableFamilyIPv6 {
 		nexthop.Key = expr.RtNexthop6
 	}
-	return reject(f, "client is newer than the receiver's tables", n.toNodes(), []expr.Any{nexthop, f.addr(false, f.portReg), in(unknownTo, false)})
+	return []expr.Any{nexthop, f.addr(false, f.portReg)}
+}
+
+// translateUnknownClients replaces a source address that is newer than the tables of the down node that it connects to.
+// The node would drop the connection, or apply the network policy for the address's previous owner.
+func translateUnknownClients(f family, n Names) Rule {
+	return rule(f.nft, "SNAT client that is newer than the receiver's tables", n.toNodes(), f.nexthopAndSource(), []expr.Any{
+		pick(unknownAs), &expr.NAT{Type: expr.NATTypeSourceNAT, Family: uint32(f.nft), RegAddrMin: reg(0)},
+	})
+}
+
+// rejectUnknownClients rejects such a connection on the second overlay, where a reply to the gateway has no route.
+func rejectUnknownClients(f family, n Names) []Rule {
+	return reject(f, "client is newer than the receiver's tables", n.toNodes(), f.nexthopAndSource(), []expr.Any{in(unknownTo, false)})
 }
 
 // rejectMoved rejects another node's connection to an address that now belongs to a task on a third node.

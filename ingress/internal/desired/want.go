@@ -132,7 +132,7 @@ type Unknown struct {
 	// Index is the stale node's index.
 	Index uint32
 	Addrs []netip.Addr
-	// Down also rejects the connections from these addresses to the node's tasks.
+	// Down also hides these addresses from the node's tasks, behind the gateways of their networks.
 	Down bool
 }
 

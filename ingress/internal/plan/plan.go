@@ -60,6 +60,7 @@ func elements(w *desired.Want, f Facts, newTable func(nftables.TableFamily) *rul
 		o.plan(s, w, f)
 	}
 	planRouting(s, w, f)
+	planGateways(s, w)
 	for _, fam := range netstate.TableFamilies(f.IPv6) {
 		s.AddTable(planTable(newTable(fam), w, f))
 	}

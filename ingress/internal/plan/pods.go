@@ -33,7 +33,7 @@ func podAccessOf(w *desired.Want) (p podAccess) {
 	if len(p.subnets) == 0 { // the network overlaps a host network
 		return p
 	}
-	p.gateway = p.subnets[0].Addr().Next() // the allocator never assigns host number 1
+	p.gateway = gatewayOf(p.subnets[0])
 	if w.HostPods {
 		p.hostClient = reserved.Tunnel4(w.Self.Index)
 	}
@@ -46,7 +46,6 @@ func planPodAccess(s *netstate.State, t *ruleset.Table, w *desired.Want) {
 	if !p.gateway.IsValid() {
 		return
 	}
-	s.Routes.Add(placeholderRoute(p.gateway)) // for a loose reverse-path filter; the connection mark routes the replies
 	for _, n := range w.Nodes {
 		t.PutHome(reserved.NodeMAC(n.Index).HardwareAddr(), p.gateway)
 	}

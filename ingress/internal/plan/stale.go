@@ -99,19 +99,45 @@ func (r *tableBuilder) putStale(w *desired.Want, devices []Overlay) {
 			ruleset.PutRetired(r.Table, a)
 		}
 	}
+	for _, subnet := range r.subnets {
+		ruleset.PutGateway(r.Table, gatewayOf(subnet))
+	}
 	for _, u := range w.Unknown {
-		var tunnels []netip.Addr
-		if u.Down {
-			for _, o := range devices {
-				tunnels = append(tunnels, cidr.OfFamily(o.Tunnels(u.Index), r.v6)...)
-			}
-		}
 		for _, a := range cidr.OfFamily(u.Addrs, r.v6) {
 			ruleset.PutUnknownFrom(r.Table, u.Index, a)
-			for _, tunnel := range tunnels {
-				ruleset.PutUnknownTo(r.Table, tunnel, a)
+			if u.Down {
+				r.putUnknownClient(w, devices, u.Index, a)
 			}
 		}
+	}
+}
+
+// putUnknownClient adds the entry for the connections from a local address to a down node that has not received it.
+func (r *tableBuilder) putUnknownClient(w *desired.Want, devices []Overlay, index uint32, client netip.Addr) {
+	i := slices.IndexFunc(r.subnets, func(p netip.Prefix) bool { return p.Contains(client) })
+	if i < 0 {
+		return
+	}
+	o := devices[0]
+	if cidr.Contains(encryptedSubnets(w, r.v6), client) {
+		o = devices[len(devices)-1]
+	}
+	for _, tunnel := range cidr.OfFamily(o.Tunnels(index), r.v6) {
+		if o.carriesPorts() {
+			ruleset.PutUnknownAs(r.Table, tunnel, client, gatewayOf(r.subnets[i]))
+		} else {
+			ruleset.PutUnknownTo(r.Table, tunnel, client)
+		}
+	}
+}
+
+// gatewayOf returns host number 1 of a subnet, which the allocator never assigns.
+func gatewayOf(subnet netip.Prefix) netip.Addr { return subnet.Addr().Next() }
+
+// planGateways adds routes to the gateways for a loose reverse-path filter. The connection mark routes the replies.
+func planGateways(s *netstate.State, w *desired.Want) {
+	for _, subnet := range desired.Subnets(w, false) {
+		s.Routes.Add(placeholderRoute(gatewayOf(subnet)))
 	}
 }
 

@@ -59,6 +59,31 @@ func TestRelay(t *testing.T) {
 	}
 }
 
+// TestRelayPrecedesTheUpdate relays to a node that has not learned yet that the client's node is stale.
+func TestRelayPrecedesTheUpdate(t *testing.T) {
+	for _, mode := range overlayModes() {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			l := newStaleLab(t, mode)
+			from := l.netnsOf(l.caller)
+			l.update()
+			l.applyNode(worker, false)
+			l.offer()
+			l.expect(from, l.virtual, 80, "old saw", in(l.caller, l.network)...)
+
+			w := l.want(worker)
+			w.Nodes[manager].Stale = true
+			l.nodes[worker].plane.Set(w)
+			if err := l.nodes[worker].plane.apply(t.Context(), false); err != nil {
+				t.Fatal(err)
+			}
+			if got := l.get(from, "tcp", netip.AddrPortFrom(l.virtual[0], 80).String()); strings.Contains(got, "saw") {
+				t.Errorf("a stale manager may use the address of a current node's task: %q", got)
+			}
+		})
+	}
+}
+
 // TestRelayAppliesCurrentRestrictions checks that a relayed connection gets no access that a direct one would not get.
 func TestRelayAppliesCurrentRestrictions(t *testing.T) {
 	t.Parallel()

@@ -118,6 +118,7 @@ func TestElementLengthsMatchSetTypes(t *testing.T) {
 		PutRelayedPort(table, 6, 80)
 		PutRelayedVirtual(table, first)
 		PutRelayedTask(table, first)
+		PutTrustedRelay(table, 1)
 		PutSilent(table, 1)
 		PutUnknownFrom(table, 1, first)
 		PutUnknownTo(table, first, first)

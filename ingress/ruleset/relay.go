@@ -36,7 +36,8 @@ const (
 	managerMarks   = "manager_marks"   // MAC . mark of the same nodes
 	relayedPorts   = "relayed_ports"   // protocol . published port, if a manager can serve it for this node
 	relayedVirtual = "relayed_virtual" // VIPs that a manager can serve for this node
-	relayedTasks   = "relayed_tasks"   // source addresses that may arrive through a manager
+	relayedTasks   = "relayed_tasks"   // source addresses that may arrive through any manager
+	trustedRelays  = "trusted_relays"  // MAC of the managers that are not stale, which may relay for any task
 )
 
 func relaySets(f family) []nftables.Set {
@@ -50,6 +51,7 @@ func relaySets(f family) []nftables.Set {
 		{Name: relayedPorts, KeyType: nftables.MustConcatSetType(nftables.TypeInetProto, nftables.TypeInetService), Concatenation: true},
 		{Name: relayedVirtual, KeyType: f.addrType},
 		{Name: relayedTasks, KeyType: f.addrType},
+		{Name: trustedRelays, KeyType: nftables.TypeEtherAddr},
 	}
 }
 
@@ -64,6 +66,11 @@ func PutManager(t *Table, index uint32, tunnel netip.Addr) {
 	t.put(managers, string(mac), "")
 	t.put(managerMarks, string(mac)+"\x00\x00"+mark, "")
 	t.PutHome(mac, tunnel)
+}
+
+// PutTrustedRelay accepts any task's source address in the frames of the manager with the given index.
+func PutTrustedRelay(t *Table, index uint32) {
+	t.put(trustedRelays, string(reserved.NodeMAC(index).HardwareAddr()), "")
 }
 
 // PutRelayedPort passes the connections to a published port to the relay, while there is one.
@@ -194,7 +201,8 @@ func protectTunnelAddr(f family, n Names) []Rule {
 // the same way. On the first overlay, every connection has such a mark.
 func markRelayed(f family, n Names) Rule {
 	return rule(f.nft, "save relay in connmark", ctAny(expr.CtKeySTATE, ctNew), n.fromNodes(), iifNot(n.Overlay),
-		[]expr.Any{f.addr(false, 0), in(relayedTasks, false), sourceMAC(), in(managers, false), sourceMAC(), pick(Origin)},
+		[]expr.Any{f.addr(false, 0), in(Subnets, false)}, f.foreignSource(),
+		[]expr.Any{sourceMAC(), in(managers, false), sourceMAC(), pick(Origin)},
 		[]expr.Any{&expr.Ct{Key: expr.CtKeyMARK, SourceRegister: true, Register: reg(0)}})
 }
 
@@ -230,7 +238,7 @@ func dropForeignTasks(f family, n Names) []Rule {
 	isGateway, isTask := []expr.Any{f.addr(false, 0), in(gateways, false)}, []expr.Any{f.addr(false, 0), in(gateways, true)}
 	drop := append(counter(), verdict(expr.VerdictDrop)...)
 	return []Rule{
-		rule(f.nft, purpose, isForeign, isTask, []expr.Any{f.addr(false, 0), in(relayedTasks, true)}, drop),
+		rule(f.nft, purpose, isForeign, isTask, []expr.Any{sourceMAC(), in(trustedRelays, true), f.addr(false, 0), in(relayedTasks, true)}, drop),
 		rule(f.nft, purpose, isForeign, isTask, []expr.Any{sourceMAC(), in(managers, true)}, drop),
 		rule(f.nft, purpose, isGateway, isForeign, iifNot(n.Overlay), drop),
 		rule(f.nft, purpose, isGateway, isForeign, []expr.Any{loadFamily(), in(hasRelay, true)}, drop),

@@ -50,6 +50,9 @@ func canRelay(n desired.Node, devices []Overlay) bool {
 }
 
 func (r *tableBuilder) putManager(n desired.Node, o Overlay) {
+	if !n.Stale { // it may relay for a node before this one learns that the node is stale
+		ruleset.PutTrustedRelay(r.Table, n.Index)
+	}
 	for _, tunnel := range cidr.OfFamily(o.Tunnels(n.Index), r.v6) {
 		ruleset.PutManager(r.Table, n.Index, tunnel)
 		for _, client := range r.hostAddrs(n) {

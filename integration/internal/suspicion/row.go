@@ -77,8 +77,10 @@ func (c *Cluster) Run(t *testing.T, row Row) {
 		rec.changeEnded = time.Now()
 	}
 	time.Sleep(time.Until(rec.started.Add(row.Length)))
+	repairStarted := time.Now()
 	repair()
 	rec.repaired = time.Now()
+	rec.repairTook = rec.repaired.Sub(repairStarted)
 
 	time.Sleep(minAftermath - finalCheck)
 	c.awaitSettled(t)

@@ -55,6 +55,8 @@ type record struct {
 	changing []string
 	// settled is zero if the cluster did not settle. The times of the change are zero without one.
 	started, changeStarted, changeEnded, repaired, settled time.Time
+	// repairTook is the duration of the repair, which ended at repaired.
+	repairTook time.Duration
 	// samples are in the order of their start.
 	samples []sample
 }
@@ -140,6 +142,8 @@ func (j judge) check(s sample) (verdict rule, failure string) {
 		return j.checkFailure(s), "slow, " + string(s.outcome)
 	case s.outcome != served:
 		return j.checkFailure(s), string(s.outcome)
+	case s.by.service != s.service && j.usesCachedVIP(s):
+		return notPromised, "served by the service " + s.by.service
 	case s.by.service != s.service:
 		return wrongAnswer, "served by the service " + s.by.service
 	case j.isOutdated(s):
@@ -148,6 +152,13 @@ func (j judge) check(s sample) (verdict rule, failure string) {
 		return j.checkSlow(s), "slow"
 	}
 	return "", ""
+}
+
+// usesCachedVIP reports whether a task resolved a removed service's name before the victim was current again, and
+// connected afterward. Only the attempts in a mixed cluster last that long, because it drops them instead of rejecting them.
+func (j judge) usesCachedVIP(s sample) bool {
+	spansReturn := s.start.Before(j.repaired.Add(repairLimit)) && s.start.Add(s.took).After(j.repaired)
+	return j.mixed && s.entry == viaName && j.isRemoved(s) && spansReturn
 }
 
 // checkSlow checks a correct but late response. During the fault it counts as a failure, because a retransmission may
@@ -194,6 +205,8 @@ func (j judge) checkFailure(s sample) rule {
 	// A power loss ends the calling task, and the old release may stop it.
 	callerMayBeGone := fromTask && tasksMayStop
 	afterLimit := s.start.After(j.repaired.Add(repairLimit))
+	// A link is up before the command that repairs it has returned.
+	linkMayBeUp := !j.isVictimReachable() && s.start.After(j.repaired.Add(-j.repairTook))
 	switch {
 	case callerMayBeGone:
 		return notPromised
@@ -203,7 +216,7 @@ func (j judge) checkFailure(s sample) rule {
 		return afterRepair
 	case afterLimit, !s.isFor(j.before):
 		return notPromised
-	case s.start.After(j.repaired):
+	case s.start.After(j.repaired), linkMayBeUp:
 		return beforeLimit
 	case s.node == j.victim:
 		return j.checkVictim(s)

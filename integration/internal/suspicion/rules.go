@@ -142,8 +142,6 @@ func (j judge) check(s sample) (verdict rule, failure string) {
 		return j.checkFailure(s), "slow, " + string(s.outcome)
 	case s.outcome != served:
 		return j.checkFailure(s), string(s.outcome)
-	case s.by.service != s.service && j.usesCachedVIP(s):
-		return notPromised, "served by the service " + s.by.service
 	case s.by.service != s.service:
 		return wrongAnswer, "served by the service " + s.by.service
 	case j.isOutdated(s):
@@ -152,13 +150,6 @@ func (j judge) check(s sample) (verdict rule, failure string) {
 		return j.checkSlow(s), "slow"
 	}
 	return "", ""
-}
-
-// usesCachedVIP reports whether a task resolved a removed service's name before the victim was current again, and
-// connected afterward. Only the attempts in a mixed cluster last that long, because it drops them instead of rejecting them.
-func (j judge) usesCachedVIP(s sample) bool {
-	spansReturn := s.start.Before(j.repaired.Add(repairLimit)) && s.start.Add(s.took).After(j.repaired)
-	return j.mixed && s.entry == viaName && j.isRemoved(s) && spansReturn
 }
 
 // checkSlow checks a correct but late response. During the fault it counts as a failure, because a retransmission may

@@ -27,7 +27,7 @@ func wantWithPorts(self Node, ports int) *Want {
 		Nodes:    []Node{{ID: "other", Index: 2, Underlay: netip.MustParseAddr("10.77.0.102"), Attachments: desiredtest.Attachments()}},
 		Networks: desiredtest.Networks("10.88.0.0/13"),
 	}
-	a := netip.MustParseAddr("10.88.0.1")
+	a := netip.MustParseAddr("10.88.0.2")
 	for i := range ports {
 		p := Port{Protocol: unix.IPPROTO_TCP, Published: uint16(1000 + i)}
 		for range 3 {
@@ -200,7 +200,7 @@ func wantWithServices(self Node, n int) (full, less *Want) {
 		{ID: "x", Subnets: []netip.Prefix{netip.MustParsePrefix("10.100.0.0/14")}},
 	}}
 	attachments := []Attachment{{Network: "ingress"}, {Network: "x"}}
-	a, b, virtual := netip.MustParseAddr("10.88.0.1"), netip.MustParseAddr("10.100.0.1"), netip.MustParseAddr("10.102.0.1")
+	a, b, virtual := netip.MustParseAddr("10.88.0.2"), netip.MustParseAddr("10.100.0.2"), netip.MustParseAddr("10.102.0.1")
 	var all []Service
 	for range n {
 		s := Service{Network: "x", Virtual: []netip.Addr{virtual}}

@@ -27,11 +27,12 @@ func TestHostNetworkOverlapIsReported(t *testing.T) {
 		t.Errorf("a network: %v", err)
 	}
 	l.ip(ns, "addr del %s/24 dev e0", subnet.Addr().Next())
-	l.ip(ns, "route add %s/32 dev e0", subnet.Addr().Next())
+	const unassigned = "10.88.0.200"
+	l.ip(ns, "route add %s/32 dev e0", unassigned)
 	if err := p.Overlapping(t.Context()); err == nil || !strings.Contains(err.Error(), "this host's route to") {
 		t.Errorf("a route: %v", err)
 	}
-	l.ip(ns, "route del %s/32 dev e0", subnet.Addr().Next())
+	l.ip(ns, "route del %s/32 dev e0", unassigned)
 	l.ip(ns, "route add %s dev e0", netip.PrefixFrom(subnet.Addr(), subnet.Bits()-1).Masked())
 	if err := p.Overlapping(t.Context()); err != nil {
 		t.Errorf("a wider route: %v", err)

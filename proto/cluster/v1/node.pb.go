@@ -1070,7 +1070,10 @@ type NodeImage struct {
 	// volumes are the paths that the image declares as volumes, in order.
 	Volumes []string `protobuf:"bytes,6,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	// platforms are the platforms that the image lists. Empty means unknown.
-	Platforms     []*Platform `protobuf:"bytes,7,rep,name=platforms,proto3" json:"platforms,omitempty"`
+	Platforms []*Platform `protobuf:"bytes,7,rep,name=platforms,proto3" json:"platforms,omitempty"`
+	// built_for names the stacks whose deploys were building this tag when it was set. It is empty if a user built,
+	// loaded or tagged the image outside a deploy.
+	BuiltFor      []string `protobuf:"bytes,8,rep,name=built_for,json=builtFor,proto3" json:"built_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1154,6 +1157,13 @@ func (x *NodeImage) GetPlatforms() []*Platform {
 	return nil
 }
 
+func (x *NodeImage) GetBuiltFor() []string {
+	if x != nil {
+		return x.BuiltFor
+	}
+	return nil
+}
+
 // ImageTag records the image that a user last built, loaded or tagged under a name on a manager. The state machine
 // derives it from the managers' image reports. See manager/resolver/DESIGN.md.
 type ImageTag struct {
@@ -1166,7 +1176,9 @@ type ImageTag struct {
 	NodeId string `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// withdrawn is true if a user has since removed, pushed or pulled the tag. The record then only prevents older
 	// images from taking the name.
-	Withdrawn     bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	Withdrawn bool `protobuf:"varint,4,opt,name=withdrawn,proto3" json:"withdrawn,omitempty"`
+	// rolled_back_in names the stacks that were rolled back from the image since the tag was set.
+	RolledBackIn  []string `protobuf:"bytes,5,rep,name=rolled_back_in,json=rolledBackIn,proto3" json:"rolled_back_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1227,6 +1239,13 @@ func (x *ImageTag) GetWithdrawn() bool {
 		return x.Withdrawn
 	}
 	return false
+}
+
+func (x *ImageTag) GetRolledBackIn() []string {
+	if x != nil {
+		return x.RolledBackIn
+	}
+	return nil
 }
 
 var File_cluster_v1_node_proto protoreflect.FileDescriptor
@@ -1344,7 +1363,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"STATE_DOWN\x10\x02\x12\x0f\n" +
 	"\vSTATE_READY\x10\x03\x12\x16\n" +
 	"\x12STATE_DISCONNECTED\x10\x04\x12\x10\n" +
-	"\fSTATE_UNWELL\x10\x05\"\xdf\x01\n" +
+	"\fSTATE_UNWELL\x10\x05\"\x82\x02\n" +
 	"\tNodeImage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x1d\n" +
@@ -1353,12 +1372,14 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x06loaded\x18\x04 \x01(\bR\x06loaded\x12\x1b\n" +
 	"\ttagged_at\x18\x05 \x01(\x03R\btaggedAt\x12\x18\n" +
 	"\avolumes\x18\x06 \x03(\tR\avolumes\x128\n" +
-	"\tplatforms\x18\a \x03(\v2\x14.cluster.v1.PlatformB\x04\xe0\xf9\x18\x03R\tplatforms\"\x82\x01\n" +
+	"\tplatforms\x18\a \x03(\v2\x14.cluster.v1.PlatformB\x04\xe0\xf9\x18\x03R\tplatforms\x12!\n" +
+	"\tbuilt_for\x18\b \x03(\tB\x04\xe0\xf9\x18\aR\bbuiltFor\"\xae\x01\n" +
 	"\bImageTag\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12+\n" +
 	"\x05image\x18\x02 \x01(\v2\x15.cluster.v1.NodeImageR\x05image\x12\x17\n" +
 	"\anode_id\x18\x03 \x01(\tR\x06nodeId\x12\x1c\n" +
-	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn*R\n" +
+	"\twithdrawn\x18\x04 \x01(\bR\twithdrawn\x12*\n" +
+	"\x0erolled_back_in\x18\x05 \x03(\tB\x04\xe0\xf9\x18\aR\frolledBackIn*R\n" +
 	"\bNodeRole\x12\x19\n" +
 	"\x15NODE_ROLE_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10NODE_ROLE_WORKER\x10\x01\x12\x15\n" +

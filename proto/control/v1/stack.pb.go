@@ -107,7 +107,8 @@ type ApplyRequest struct {
 	KeepContent []string `protobuf:"bytes,31,rep,name=keep_content,json=keepContent,proto3" json:"keep_content,omitempty"`
 	// remove_logins removes the stored registry logins. The logins in the request still apply.
 	RemoveLogins bool `protobuf:"varint,70,opt,name=remove_logins,json=removeLogins,proto3" json:"remove_logins,omitempty"`
-	// update_images moves tags regardless of the schedules, minimum ages and rejected digests of image updates.
+	// update_images moves tags regardless of the schedules, minimum ages and rejected digests of image updates. It also
+	// accepts builds that were rolled back, and builds of other stacks' deploys.
 	UpdateImages bool `protobuf:"varint,60,opt,name=update_images,json=updateImages,proto3" json:"update_images,omitempty"`
 	// inputs are stored like source, and compared with those of the current revision. If unset, those are kept.
 	Inputs        *v1.StackInputs `protobuf:"bytes,50,opt,name=inputs,proto3" json:"inputs,omitempty"`
@@ -357,6 +358,8 @@ type StackPlan struct {
 	SourceOnly bool `protobuf:"varint,20,opt,name=source_only,json=sourceOnly,proto3" json:"source_only,omitempty"`
 	// rejected_images are the tags that keep their digests only because a service was rolled back from the latest one.
 	RejectedImages []string `protobuf:"bytes,60,rep,name=rejected_images,json=rejectedImages,proto3" json:"rejected_images,omitempty"`
+	// kept_images are all tags whose latest version the write leaves out, for any reason. A warning explains each.
+	KeptImages []string `protobuf:"bytes,61,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`
 	// to_confirm repeats the warnings that an interactive client should have the user confirm before a deploy.
 	ToConfirm     []string `protobuf:"bytes,50,rep,name=to_confirm,json=toConfirm,proto3" json:"to_confirm,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -431,6 +434,13 @@ func (x *StackPlan) GetSourceOnly() bool {
 func (x *StackPlan) GetRejectedImages() []string {
 	if x != nil {
 		return x.RejectedImages
+	}
+	return nil
+}
+
+func (x *StackPlan) GetKeptImages() []string {
+	if x != nil {
+		return x.KeptImages
 	}
 	return nil
 }
@@ -1368,7 +1378,7 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\":\n" +
 	"\rApplyResponse\x12)\n" +
-	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\"\xff\x01\n" +
+	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\"\xa0\x02\n" +
 	"\tStackPlan\x123\n" +
 	"\aobjects\x18\x01 \x03(\v2\x19.control.v1.PlannedObjectR\aobjects\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1a\n" +
@@ -1376,7 +1386,9 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\tunchanged\x18\x04 \x01(\bR\tunchanged\x12\x1f\n" +
 	"\vsource_only\x18\x14 \x01(\bR\n" +
 	"sourceOnly\x12'\n" +
-	"\x0frejected_images\x18< \x03(\tR\x0erejectedImages\x12\x1d\n" +
+	"\x0frejected_images\x18< \x03(\tR\x0erejectedImages\x12\x1f\n" +
+	"\vkept_images\x18= \x03(\tR\n" +
+	"keptImages\x12\x1d\n" +
 	"\n" +
 	"to_confirm\x182 \x03(\tR\ttoConfirm\"\xc3\x02\n" +
 	"\rPlannedObject\x12-\n" +

@@ -28,7 +28,9 @@ const (
 type HoldImagesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// names are NAME[:TAG]. The tags need not exist yet.
-	Names         []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	Names []string `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
+	// stack is the stack whose deploy builds the tags. A tag that is set during the hold is reported as built for it.
+	Stack         string `protobuf:"bytes,2,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -68,6 +70,13 @@ func (x *HoldImagesRequest) GetNames() []string {
 		return x.Names
 	}
 	return nil
+}
+
+func (x *HoldImagesRequest) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
 }
 
 type HoldImagesResponse struct {
@@ -986,9 +995,10 @@ var File_standalone_v1_build_proto protoreflect.FileDescriptor
 
 const file_standalone_v1_build_proto_rawDesc = "" +
 	"\n" +
-	"\x19standalone/v1/build.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"/\n" +
+	"\x19standalone/v1/build.proto\x12\rstandalone.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"E\n" +
 	"\x11HoldImagesRequest\x12\x1a\n" +
-	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\"\x14\n" +
+	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\x12\x14\n" +
+	"\x05stack\x18\x02 \x01(\tR\x05stack\"\x14\n" +
 	"\x12HoldImagesResponse\"I\n" +
 	"\x15ConnectBuilderRequest\x12\x1c\n" +
 	"\toperation\x18\x01 \x01(\tR\toperation\x12\x12\n" +

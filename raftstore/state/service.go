@@ -90,7 +90,7 @@ func shiftServiceTimes(old *clusterpb.Service, by time.Duration) *clusterpb.Serv
 	shiftBack(by, &svc.Update.ResumedAt, &svc.Update.BakeEndsAt)
 	if svc.GetUpdate().GetTraffic() != nil {
 		svc.Update.Traffic = shallow(svc.GetUpdate().GetTraffic())
-		shiftBack(by, &svc.Update.Traffic.RetryAt, &svc.Update.Traffic.WarmingSince)
+		shiftBack(by, &svc.Update.Traffic.RetryAt, &svc.Update.Traffic.WarmingSince, &svc.Update.Traffic.WarmUpEndsAt)
 	}
 	progress := svc.GetUpdate().GetProgress()
 	svc.Update.Progress = make([]*clusterpb.SlotUpdate, len(progress))

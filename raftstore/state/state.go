@@ -116,6 +116,7 @@ func shallowTask(t *clusterpb.Task) *clusterpb.Task {
 		Metadata: t.GetMetadata(), AssignedAt: t.GetAssignedAt(), StopGrace: t.GetStopGrace(),
 		ListenedPorts: t.GetListenedPorts(), ProgressDeadline: t.GetProgressDeadline(), ReadyChangedAt: t.GetReadyChangedAt(),
 		ListenDelay: t.GetListenDelay(), PortsChangedAt: t.GetPortsChangedAt(), SkipDrain: t.GetSkipDrain(),
+		PriorRejections: t.GetPriorRejections(),
 	}
 	c.ProtoReflect().SetUnknown(t.ProtoReflect().GetUnknown())
 	return c
@@ -127,6 +128,7 @@ func shallowStatus(s *clusterpb.TaskStatus) *clusterpb.TaskStatus {
 		State: s.GetState(), At: s.GetAt(), AppliedAt: s.GetAppliedAt(), Message: s.GetMessage(), Err: s.GetErr(), Containers: s.GetContainers(),
 		HostPorts: s.GetHostPorts(), Health: s.GetHealth(), Unready: s.GetUnready(), Paused: s.GetPaused(), Failure: s.GetFailure(),
 		Reason: s.GetReason(), Restarted: s.GetRestarted(), IncompleteVolume: s.GetIncompleteVolume(), Events: s.GetEvents(),
+		Rejections: s.GetRejections(),
 	}
 	c.ProtoReflect().SetUnknown(s.ProtoReflect().GetUnknown())
 	return c

@@ -97,6 +97,8 @@ const (
 	NarrowGuards = Gate(format.Sixth) // overrides, warm-ups, used ports and checked rollbacks
 	Releases     = Gate(format.Sixth) // image updates of stacks, kept anonymous volumes and delayed retentions
 
+	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task
+
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 )
 

@@ -142,7 +142,7 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 		status = new(clusterpb.TaskStatus)
 	}
 	status.State, status.Message, status.Err, status.At = to, "", err, timestamppb.New(r.now)
-	status.Reason = clusterpb.TaskStatus_REASON_UNSPECIFIED
+	status.Reason, status.Rejections = clusterpb.TaskStatus_REASON_UNSPECIFIED, nil
 	return state.ObserveTask(t.GetId(), status)
 }
 

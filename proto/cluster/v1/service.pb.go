@@ -4593,7 +4593,9 @@ type TrafficVerdict struct {
 	// retry_at is the end of the last warm-up. Earlier requests to the new tasks do not count.
 	RetryAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=retry_at,json=retryAt,proto3" json:"retry_at,omitempty"`
 	// warming_since is set with WARMING_UP. The new tasks that have been running since then or later are warming up.
-	WarmingSince  *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=warming_since,json=warmingSince,proto3" json:"warming_since,omitempty"`
+	WarmingSince *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=warming_since,json=warmingSince,proto3" json:"warming_since,omitempty"`
+	// warm_up_ends_at is set with WARMING_UP and RETRYING. The version fails if its errors continue beyond that time.
+	WarmUpEndsAt  *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=warm_up_ends_at,json=warmUpEndsAt,proto3" json:"warm_up_ends_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4687,6 +4689,13 @@ func (x *TrafficVerdict) GetRetryAt() *timestamppb.Timestamp {
 func (x *TrafficVerdict) GetWarmingSince() *timestamppb.Timestamp {
 	if x != nil {
 		return x.WarmingSince
+	}
+	return nil
+}
+
+func (x *TrafficVerdict) GetWarmUpEndsAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.WarmUpEndsAt
 	}
 	return nil
 }
@@ -5488,7 +5497,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x16STATE_ROLLBACK_STARTED\x10\x04\x12\x19\n" +
 	"\x15STATE_ROLLBACK_PAUSED\x10\x05\x12\x1c\n" +
 	"\x18STATE_ROLLBACK_COMPLETED\x10\x06\x12\x10\n" +
-	"\fSTATE_CANARY\x10\a\"\xc6\x04\n" +
+	"\fSTATE_CANARY\x10\a\"\x8f\x05\n" +
 	"\x0eTrafficVerdict\x129\n" +
 	"\x06result\x18\x01 \x01(\x0e2!.cluster.v1.TrafficVerdict.ResultR\x06result\x12\x1a\n" +
 	"\brequests\x18\x02 \x01(\rR\brequests\x12\x16\n" +
@@ -5498,7 +5507,9 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\brejected\x18\x06 \x01(\rB\x04\xe0\xf9\x18\x06R\brejected\x121\n" +
 	"\x11previous_rejected\x18\a \x01(\rB\x04\xe0\xf9\x18\x06R\x10previousRejected\x12;\n" +
 	"\bretry_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\aretryAt\x12E\n" +
-	"\rwarming_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\fwarmingSince\"\x95\x01\n" +
+	"\rwarming_since\x18\t \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\fwarmingSince\x12G\n" +
+	"\x0fwarm_up_ends_at\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\fwarmUpEndsAt\"\x95\x01\n" +
 	"\x06Result\x12\x16\n" +
 	"\x12RESULT_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11RESULT_NOT_JUDGED\x10\x01\x12\x11\n" +
@@ -5770,17 +5781,18 @@ var file_cluster_v1_service_proto_depIdxs = []int32{
 	15,  // 120: cluster.v1.TrafficVerdict.result:type_name -> cluster.v1.TrafficVerdict.Result
 	61,  // 121: cluster.v1.TrafficVerdict.retry_at:type_name -> google.protobuf.Timestamp
 	61,  // 122: cluster.v1.TrafficVerdict.warming_since:type_name -> google.protobuf.Timestamp
-	61,  // 123: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	61,  // 124: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	61,  // 125: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	61,  // 126: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	76,  // 127: cluster.v1.TaskPolicy.tasks:type_name -> cluster.v1.Selector
-	21,  // 128: cluster.v1.TaskPolicy.allow_from:type_name -> cluster.v1.Caller
-	129, // [129:129] is the sub-list for method output_type
-	129, // [129:129] is the sub-list for method input_type
-	129, // [129:129] is the sub-list for extension type_name
-	129, // [129:129] is the sub-list for extension extendee
-	0,   // [0:129] is the sub-list for field type_name
+	61,  // 123: cluster.v1.TrafficVerdict.warm_up_ends_at:type_name -> google.protobuf.Timestamp
+	61,  // 124: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	61,  // 125: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	61,  // 126: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	61,  // 127: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	76,  // 128: cluster.v1.TaskPolicy.tasks:type_name -> cluster.v1.Selector
+	21,  // 129: cluster.v1.TaskPolicy.allow_from:type_name -> cluster.v1.Caller
+	130, // [130:130] is the sub-list for method output_type
+	130, // [130:130] is the sub-list for method input_type
+	130, // [130:130] is the sub-list for extension type_name
+	130, // [130:130] is the sub-list for extension extendee
+	0,   // [0:130] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }

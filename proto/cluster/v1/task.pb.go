@@ -247,6 +247,95 @@ func (TaskStatus_Reason) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 1}
 }
 
+// Rejection is a reason why the scheduler rejects a node.
+type TaskStatus_Rejection int32
+
+const (
+	TaskStatus_REJECTION_UNSPECIFIED       TaskStatus_Rejection = 0
+	TaskStatus_REJECTION_NODE_UNAVAILABLE  TaskStatus_Rejection = 1
+	TaskStatus_REJECTION_CPU               TaskStatus_Rejection = 2
+	TaskStatus_REJECTION_MEMORY            TaskStatus_Rejection = 3
+	TaskStatus_REJECTION_GENERIC_RESOURCE  TaskStatus_Rejection = 4
+	TaskStatus_REJECTION_TAINT             TaskStatus_Rejection = 5
+	TaskStatus_REJECTION_CONSTRAINT        TaskStatus_Rejection = 6
+	TaskStatus_REJECTION_NODE_SELECTOR     TaskStatus_Rejection = 7
+	TaskStatus_REJECTION_AFFINITY          TaskStatus_Rejection = 8
+	TaskStatus_REJECTION_ANTI_AFFINITY     TaskStatus_Rejection = 9
+	TaskStatus_REJECTION_PLATFORM          TaskStatus_Rejection = 10
+	TaskStatus_REJECTION_DEVICE            TaskStatus_Rejection = 11
+	TaskStatus_REJECTION_VOLUME_TOPOLOGY   TaskStatus_Rejection = 12
+	TaskStatus_REJECTION_SUPERSEDED_VOLUME TaskStatus_Rejection = 13
+	TaskStatus_REJECTION_HOST_PORT         TaskStatus_Rejection = 14
+	TaskStatus_REJECTION_MAX_PER_NODE      TaskStatus_Rejection = 15
+)
+
+// Enum value maps for TaskStatus_Rejection.
+var (
+	TaskStatus_Rejection_name = map[int32]string{
+		0:  "REJECTION_UNSPECIFIED",
+		1:  "REJECTION_NODE_UNAVAILABLE",
+		2:  "REJECTION_CPU",
+		3:  "REJECTION_MEMORY",
+		4:  "REJECTION_GENERIC_RESOURCE",
+		5:  "REJECTION_TAINT",
+		6:  "REJECTION_CONSTRAINT",
+		7:  "REJECTION_NODE_SELECTOR",
+		8:  "REJECTION_AFFINITY",
+		9:  "REJECTION_ANTI_AFFINITY",
+		10: "REJECTION_PLATFORM",
+		11: "REJECTION_DEVICE",
+		12: "REJECTION_VOLUME_TOPOLOGY",
+		13: "REJECTION_SUPERSEDED_VOLUME",
+		14: "REJECTION_HOST_PORT",
+		15: "REJECTION_MAX_PER_NODE",
+	}
+	TaskStatus_Rejection_value = map[string]int32{
+		"REJECTION_UNSPECIFIED":       0,
+		"REJECTION_NODE_UNAVAILABLE":  1,
+		"REJECTION_CPU":               2,
+		"REJECTION_MEMORY":            3,
+		"REJECTION_GENERIC_RESOURCE":  4,
+		"REJECTION_TAINT":             5,
+		"REJECTION_CONSTRAINT":        6,
+		"REJECTION_NODE_SELECTOR":     7,
+		"REJECTION_AFFINITY":          8,
+		"REJECTION_ANTI_AFFINITY":     9,
+		"REJECTION_PLATFORM":          10,
+		"REJECTION_DEVICE":            11,
+		"REJECTION_VOLUME_TOPOLOGY":   12,
+		"REJECTION_SUPERSEDED_VOLUME": 13,
+		"REJECTION_HOST_PORT":         14,
+		"REJECTION_MAX_PER_NODE":      15,
+	}
+)
+
+func (x TaskStatus_Rejection) Enum() *TaskStatus_Rejection {
+	p := new(TaskStatus_Rejection)
+	*p = x
+	return p
+}
+
+func (x TaskStatus_Rejection) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TaskStatus_Rejection) Descriptor() protoreflect.EnumDescriptor {
+	return file_cluster_v1_task_proto_enumTypes[3].Descriptor()
+}
+
+func (TaskStatus_Rejection) Type() protoreflect.EnumType {
+	return &file_cluster_v1_task_proto_enumTypes[3]
+}
+
+func (x TaskStatus_Rejection) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TaskStatus_Rejection.Descriptor instead.
+func (TaskStatus_Rejection) EnumDescriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 2}
+}
+
 type ContainerEvent_Kind int32
 
 const (
@@ -296,11 +385,11 @@ func (x ContainerEvent_Kind) String() string {
 }
 
 func (ContainerEvent_Kind) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[3].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[4].Descriptor()
 }
 
 func (ContainerEvent_Kind) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[3]
+	return &file_cluster_v1_task_proto_enumTypes[4]
 }
 
 func (x ContainerEvent_Kind) Number() protoreflect.EnumNumber {
@@ -354,11 +443,11 @@ func (x ContainerStatus_State) String() string {
 }
 
 func (ContainerStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[4].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[5].Descriptor()
 }
 
 func (ContainerStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[4]
+	return &file_cluster_v1_task_proto_enumTypes[5]
 }
 
 func (x ContainerStatus_State) Number() protoreflect.EnumNumber {
@@ -406,11 +495,11 @@ func (x HealthStatus_State) String() string {
 }
 
 func (HealthStatus_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_cluster_v1_task_proto_enumTypes[5].Descriptor()
+	return file_cluster_v1_task_proto_enumTypes[6].Descriptor()
 }
 
 func (HealthStatus_State) Type() protoreflect.EnumType {
-	return &file_cluster_v1_task_proto_enumTypes[5]
+	return &file_cluster_v1_task_proto_enumTypes[6]
 }
 
 func (x HealthStatus_State) Number() protoreflect.EnumNumber {
@@ -531,9 +620,11 @@ type Task struct {
 	// one after that, by the leader's clock. Set by the state machine.
 	PortsChangedAt *timestamppb.Timestamp `protobuf:"bytes,142,opt,name=ports_changed_at,json=portsChangedAt,proto3" json:"ports_changed_at,omitempty"`
 	// skip_drain is true if the task stops without waiting for its connections to close, because it answers no request.
-	SkipDrain     bool `protobuf:"varint,143,opt,name=skip_drain,json=skipDrain,proto3" json:"skip_drain,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SkipDrain bool `protobuf:"varint,143,opt,name=skip_drain,json=skipDrain,proto3" json:"skip_drain,omitempty"`
+	// prior_rejections are the TaskStatus.rejections of the task that a rollout has replaced with this one.
+	PriorRejections []TaskStatus_Rejection `protobuf:"varint,150,rep,packed,name=prior_rejections,json=priorRejections,proto3,enum=cluster.v1.TaskStatus_Rejection" json:"prior_rejections,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -881,6 +972,13 @@ func (x *Task) GetSkipDrain() bool {
 	return false
 }
 
+func (x *Task) GetPriorRejections() []TaskStatus_Rejection {
+	if x != nil {
+		return x.PriorRejections
+	}
+	return nil
+}
+
 // TaskMetadata contains all labels and annotations of a workload's pod. They replace those of the pod's template, and
 // TaskSpec.labels. The values contain no templates.
 type TaskMetadata struct {
@@ -989,7 +1087,9 @@ type TaskStatus struct {
 	IncompleteVolume string `protobuf:"bytes,76,opt,name=incomplete_volume,json=incompleteVolume,proto3" json:"incomplete_volume,omitempty"`
 	// events are the failures of a Kubernetes pod's containers, with at most one entry for each container and kind. They
 	// outlast restarts in place. A new occurrence causes no report of its own, and is sent with the next one.
-	Events        []*ContainerEvent `protobuf:"bytes,80,rep,name=events,proto3" json:"events,omitempty"`
+	Events []*ContainerEvent `protobuf:"bytes,80,rep,name=events,proto3" json:"events,omitempty"`
+	// rejections are the reasons that err lists with NO_SUITABLE_NODE, sorted.
+	Rejections    []TaskStatus_Rejection `protobuf:"varint,90,rep,packed,name=rejections,proto3,enum=cluster.v1.TaskStatus_Rejection" json:"rejections,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1125,6 +1225,13 @@ func (x *TaskStatus) GetIncompleteVolume() string {
 func (x *TaskStatus) GetEvents() []*ContainerEvent {
 	if x != nil {
 		return x.Events
+	}
+	return nil
+}
+
+func (x *TaskStatus) GetRejections() []TaskStatus_Rejection {
+	if x != nil {
+		return x.Rejections
 	}
 	return nil
 }
@@ -1714,7 +1821,7 @@ var File_cluster_v1_task_proto protoreflect.FileDescriptor
 const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/task.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x10\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x11\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1771,7 +1878,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\flisten_delay\x18\x8d\x01 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x06R\vlistenDelay\x12K\n" +
 	"\x10ports_changed_at\x18\x8e\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\x0eportsChangedAt\x12$\n" +
 	"\n" +
-	"skip_drain\x18\x8f\x01 \x01(\bB\x04\xe0\xf9\x18\x06R\tskipDrain\x1a@\n" +
+	"skip_drain\x18\x8f\x01 \x01(\bB\x04\xe0\xf9\x18\x06R\tskipDrain\x12R\n" +
+	"\x10prior_rejections\x18\x96\x01 \x03(\x0e2 .cluster.v1.TaskStatus.RejectionB\x04\xe0\xf9\x18\aR\x0fpriorRejections\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x02\n" +
@@ -1785,7 +1893,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a>\n" +
 	"\x10AnnotationsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xef\a\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xed\v\n" +
 	"\n" +
 	"TaskStatus\x12+\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x15.cluster.v1.TaskStateR\x05state\x12*\n" +
@@ -1806,7 +1914,10 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06reason\x18F \x01(\x0e2\x1d.cluster.v1.TaskStatus.ReasonB\x04\xe0\xf9\x18\x03R\x06reason\x12\"\n" +
 	"\trestarted\x18K \x01(\rB\x04\xe0\xf9\x18\x04R\trestarted\x121\n" +
 	"\x11incomplete_volume\x18L \x01(\tB\x04\xe0\xf9\x18\x05R\x10incompleteVolume\x128\n" +
-	"\x06events\x18P \x03(\v2\x1a.cluster.v1.ContainerEventB\x04\xe0\xf9\x18\x05R\x06events\"\xee\x01\n" +
+	"\x06events\x18P \x03(\v2\x1a.cluster.v1.ContainerEventB\x04\xe0\xf9\x18\x05R\x06events\x12F\n" +
+	"\n" +
+	"rejections\x18Z \x03(\x0e2 .cluster.v1.TaskStatus.RejectionB\x04\xe0\xf9\x18\aR\n" +
+	"rejections\"\xee\x01\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17FAILURE_IMAGE_NOT_FOUND\x10\x01\x12\x1b\n" +
@@ -1819,7 +1930,25 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1b\n" +
 	"\x17REASON_NO_SUITABLE_NODE\x10\x01\x12\x17\n" +
-	"\x13REASON_RATE_LIMITED\x10\x02\"\xe9\x03\n" +
+	"\x13REASON_RATE_LIMITED\x10\x02\"\xb3\x03\n" +
+	"\tRejection\x12\x19\n" +
+	"\x15REJECTION_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aREJECTION_NODE_UNAVAILABLE\x10\x01\x12\x11\n" +
+	"\rREJECTION_CPU\x10\x02\x12\x14\n" +
+	"\x10REJECTION_MEMORY\x10\x03\x12\x1e\n" +
+	"\x1aREJECTION_GENERIC_RESOURCE\x10\x04\x12\x13\n" +
+	"\x0fREJECTION_TAINT\x10\x05\x12\x18\n" +
+	"\x14REJECTION_CONSTRAINT\x10\x06\x12\x1b\n" +
+	"\x17REJECTION_NODE_SELECTOR\x10\a\x12\x16\n" +
+	"\x12REJECTION_AFFINITY\x10\b\x12\x1b\n" +
+	"\x17REJECTION_ANTI_AFFINITY\x10\t\x12\x16\n" +
+	"\x12REJECTION_PLATFORM\x10\n" +
+	"\x12\x14\n" +
+	"\x10REJECTION_DEVICE\x10\v\x12\x1d\n" +
+	"\x19REJECTION_VOLUME_TOPOLOGY\x10\f\x12\x1f\n" +
+	"\x1bREJECTION_SUPERSEDED_VOLUME\x10\r\x12\x17\n" +
+	"\x13REJECTION_HOST_PORT\x10\x0e\x12\x1a\n" +
+	"\x16REJECTION_MAX_PER_NODE\x10\x0f\"\xe9\x03\n" +
 	"\x0eContainerEvent\x123\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1f.cluster.v1.ContainerEvent.KindR\x04kind\x12\x1c\n" +
 	"\tcontainer\x18\x02 \x01(\rR\tcontainer\x12\x14\n" +
@@ -1936,93 +2065,96 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
+	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
 	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
 		TaskStatus_Failure(0),         // 1: cluster.v1.TaskStatus.Failure
 		TaskStatus_Reason(0),          // 2: cluster.v1.TaskStatus.Reason
-		ContainerEvent_Kind(0),        // 3: cluster.v1.ContainerEvent.Kind
-		ContainerStatus_State(0),      // 4: cluster.v1.ContainerStatus.State
-		HealthStatus_State(0),         // 5: cluster.v1.HealthStatus.State
-		(*Task)(nil),                  // 6: cluster.v1.Task
-		(*TaskMetadata)(nil),          // 7: cluster.v1.TaskMetadata
-		(*TaskStatus)(nil),            // 8: cluster.v1.TaskStatus
-		(*ContainerEvent)(nil),        // 9: cluster.v1.ContainerEvent
-		(*ContainerStatus)(nil),       // 10: cluster.v1.ContainerStatus
-		(*ContainerExit)(nil),         // 11: cluster.v1.ContainerExit
-		(*HealthStatus)(nil),          // 12: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 13: cluster.v1.HealthResult
-		nil,                           // 14: cluster.v1.Task.ServiceLabelsEntry
-		nil,                           // 15: cluster.v1.TaskMetadata.LabelsEntry
-		nil,                           // 16: cluster.v1.TaskMetadata.AnnotationsEntry
-		(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 18: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 19: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 20: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 21: cluster.v1.Port
-		(*Attachment)(nil),            // 22: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 23: cluster.v1.GenericResource
-		(*durationpb.Duration)(nil),   // 24: google.protobuf.Duration
+		TaskStatus_Rejection(0),       // 3: cluster.v1.TaskStatus.Rejection
+		ContainerEvent_Kind(0),        // 4: cluster.v1.ContainerEvent.Kind
+		ContainerStatus_State(0),      // 5: cluster.v1.ContainerStatus.State
+		HealthStatus_State(0),         // 6: cluster.v1.HealthStatus.State
+		(*Task)(nil),                  // 7: cluster.v1.Task
+		(*TaskMetadata)(nil),          // 8: cluster.v1.TaskMetadata
+		(*TaskStatus)(nil),            // 9: cluster.v1.TaskStatus
+		(*ContainerEvent)(nil),        // 10: cluster.v1.ContainerEvent
+		(*ContainerStatus)(nil),       // 11: cluster.v1.ContainerStatus
+		(*ContainerExit)(nil),         // 12: cluster.v1.ContainerExit
+		(*HealthStatus)(nil),          // 13: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 14: cluster.v1.HealthResult
+		nil,                           // 15: cluster.v1.Task.ServiceLabelsEntry
+		nil,                           // 16: cluster.v1.TaskMetadata.LabelsEntry
+		nil,                           // 17: cluster.v1.TaskMetadata.AnnotationsEntry
+		(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 19: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 20: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 21: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 22: cluster.v1.Port
+		(*Attachment)(nil),            // 23: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 24: cluster.v1.GenericResource
+		(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	17, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	14, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	18, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	19, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	20, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	21, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	22, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	23, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	18, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	15, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	19, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	20, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	21, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	22, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	23, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	24, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	17, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	17, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
-	8,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	17, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
-	17, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
-	17, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
-	7,  // 15: cluster.v1.Task.metadata:type_name -> cluster.v1.TaskMetadata
-	17, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
-	24, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
-	24, // 18: cluster.v1.Task.progress_deadline:type_name -> google.protobuf.Duration
-	17, // 19: cluster.v1.Task.ready_changed_at:type_name -> google.protobuf.Timestamp
-	24, // 20: cluster.v1.Task.listen_delay:type_name -> google.protobuf.Duration
-	17, // 21: cluster.v1.Task.ports_changed_at:type_name -> google.protobuf.Timestamp
-	15, // 22: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
-	16, // 23: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
-	0,  // 24: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	17, // 25: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	17, // 26: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	10, // 27: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	21, // 28: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	12, // 29: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
-	1,  // 30: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
-	2,  // 31: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
-	9,  // 32: cluster.v1.TaskStatus.events:type_name -> cluster.v1.ContainerEvent
-	3,  // 33: cluster.v1.ContainerEvent.kind:type_name -> cluster.v1.ContainerEvent.Kind
-	17, // 34: cluster.v1.ContainerEvent.first_at:type_name -> google.protobuf.Timestamp
-	17, // 35: cluster.v1.ContainerEvent.last_at:type_name -> google.protobuf.Timestamp
-	4,  // 36: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
-	17, // 37: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
-	17, // 38: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
-	12, // 39: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
-	12, // 40: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
-	17, // 41: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
-	11, // 42: cluster.v1.ContainerStatus.last_exit:type_name -> cluster.v1.ContainerExit
-	17, // 43: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
-	17, // 44: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
-	1,  // 45: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
-	5,  // 46: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	13, // 47: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	17, // 48: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	17, // 49: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	18, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	18, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	9,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
+	18, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	18, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
+	18, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
+	8,  // 15: cluster.v1.Task.metadata:type_name -> cluster.v1.TaskMetadata
+	18, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
+	25, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
+	25, // 18: cluster.v1.Task.progress_deadline:type_name -> google.protobuf.Duration
+	18, // 19: cluster.v1.Task.ready_changed_at:type_name -> google.protobuf.Timestamp
+	25, // 20: cluster.v1.Task.listen_delay:type_name -> google.protobuf.Duration
+	18, // 21: cluster.v1.Task.ports_changed_at:type_name -> google.protobuf.Timestamp
+	3,  // 22: cluster.v1.Task.prior_rejections:type_name -> cluster.v1.TaskStatus.Rejection
+	16, // 23: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
+	17, // 24: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
+	0,  // 25: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
+	18, // 26: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	18, // 27: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	11, // 28: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
+	22, // 29: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	13, // 30: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	1,  // 31: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
+	2,  // 32: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
+	10, // 33: cluster.v1.TaskStatus.events:type_name -> cluster.v1.ContainerEvent
+	3,  // 34: cluster.v1.TaskStatus.rejections:type_name -> cluster.v1.TaskStatus.Rejection
+	4,  // 35: cluster.v1.ContainerEvent.kind:type_name -> cluster.v1.ContainerEvent.Kind
+	18, // 36: cluster.v1.ContainerEvent.first_at:type_name -> google.protobuf.Timestamp
+	18, // 37: cluster.v1.ContainerEvent.last_at:type_name -> google.protobuf.Timestamp
+	5,  // 38: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
+	18, // 39: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	18, // 40: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	13, // 41: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	13, // 42: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	18, // 43: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
+	12, // 44: cluster.v1.ContainerStatus.last_exit:type_name -> cluster.v1.ContainerExit
+	18, // 45: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
+	18, // 46: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
+	1,  // 47: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
+	6,  // 48: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	14, // 49: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	18, // 50: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	18, // 51: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	52, // [52:52] is the sub-list for method output_type
+	52, // [52:52] is the sub-list for method input_type
+	52, // [52:52] is the sub-list for extension type_name
+	52, // [52:52] is the sub-list for extension extendee
+	0,  // [0:52] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -2038,7 +2170,7 @@ func file_cluster_v1_task_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
-			NumEnums:      6,
+			NumEnums:      7,
 			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -146,7 +146,9 @@ type Sample struct {
 	// port is the task's port.
 	Port uint32 `protobuf:"varint,10,opt,name=port,proto3" json:"port,omitempty"`
 	// open is true if the request still waits for its response.
-	Open          bool `protobuf:"varint,11,opt,name=open,proto3" json:"open,omitempty"`
+	Open bool `protobuf:"varint,11,opt,name=open,proto3" json:"open,omitempty"`
+	// static_file is true if the path names a script, a style sheet, a font or an image.
+	StaticFile    bool `protobuf:"varint,20,opt,name=static_file,json=staticFile,proto3" json:"static_file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -258,6 +260,13 @@ func (x *Sample) GetOpen() bool {
 	return false
 }
 
+func (x *Sample) GetStaticFile() bool {
+	if x != nil {
+		return x.StaticFile
+	}
+	return false
+}
+
 var File_traffic_v1_traffic_proto protoreflect.FileDescriptor
 
 const file_traffic_v1_traffic_proto_rawDesc = "" +
@@ -269,7 +278,7 @@ const file_traffic_v1_traffic_proto_rawDesc = "" +
 	"service_id\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\tserviceId\"o\n" +
 	"\x17SampleResponsesResponse\x12,\n" +
 	"\asamples\x18\x01 \x03(\v2\x12.traffic.v1.SampleR\asamples\x12&\n" +
-	"\x04open\x18\x02 \x03(\v2\x12.traffic.v1.SampleR\x04open\"\xb1\x02\n" +
+	"\x04open\x18\x02 \x03(\v2\x12.traffic.v1.SampleR\x04open\"\xd2\x02\n" +
 	"\x06Sample\x12!\n" +
 	"\fspec_version\x18\x01 \x01(\x04R\vspecVersion\x12\x1d\n" +
 	"\n" +
@@ -284,7 +293,9 @@ const file_traffic_v1_traffic_proto_rawDesc = "" +
 	"\x06status\x18\t \x01(\rR\x06status\x12\x12\n" +
 	"\x04port\x18\n" +
 	" \x01(\rR\x04port\x12\x12\n" +
-	"\x04open\x18\v \x01(\bR\x04open2|\n" +
+	"\x04open\x18\v \x01(\bR\x04open\x12\x1f\n" +
+	"\vstatic_file\x18\x14 \x01(\bR\n" +
+	"staticFile2|\n" +
 	"\x0fResponseService\x12i\n" +
 	"\x0fSampleResponses\x12\".traffic.v1.SampleResponsesRequest\x1a#.traffic.v1.SampleResponsesResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\x9c\x01\n" +
 	"\x0ecom.traffic.v1B\fTrafficProtoP\x01Z3github.com/muster/muster/proto/traffic/v1;trafficv1\xa2\x02\x03TXX\xaa\x02\n" +

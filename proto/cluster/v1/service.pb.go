@@ -193,7 +193,7 @@ func (x SpecRecord_Outcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SpecRecord_Outcome.Descriptor instead.
 func (SpecRecord_Outcome) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type ServiceSpec_EndpointMode int32
@@ -244,7 +244,7 @@ func (x ServiceSpec_EndpointMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ServiceSpec_EndpointMode.Descriptor instead.
 func (ServiceSpec_EndpointMode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{5, 0}
 }
 
 // SlotOrder gives each slot a stable identity. The slots are numbered without gaps, and each has at most one
@@ -297,7 +297,7 @@ func (x ServiceSpec_SlotOrder) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ServiceSpec_SlotOrder.Descriptor instead.
 func (ServiceSpec_SlotOrder) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{5, 1}
 }
 
 type Dependency_Condition int32
@@ -353,7 +353,7 @@ func (x Dependency_Condition) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Dependency_Condition.Descriptor instead.
 func (Dependency_Condition) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{6, 0}
 }
 
 type ContainerSpec_Role int32
@@ -404,7 +404,7 @@ func (x ContainerSpec_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerSpec_Role.Descriptor instead.
 func (ContainerSpec_Role) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15, 0}
 }
 
 type ContainerSpec_Pull int32
@@ -455,7 +455,7 @@ func (x ContainerSpec_Pull) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerSpec_Pull.Descriptor instead.
 func (ContainerSpec_Pull) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15, 1}
 }
 
 type RestartPolicy_Condition int32
@@ -507,7 +507,7 @@ func (x RestartPolicy_Condition) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RestartPolicy_Condition.Descriptor instead.
 func (RestartPolicy_Condition) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26, 0}
 }
 
 type Port_Protocol int32
@@ -559,7 +559,7 @@ func (x Port_Protocol) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Protocol.Descriptor instead.
 func (Port_Protocol) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32, 0}
 }
 
 type Port_Mode int32
@@ -610,7 +610,7 @@ func (x Port_Mode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Port_Mode.Descriptor instead.
 func (Port_Mode) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32, 1}
 }
 
 type UpdateConfig_FailureAction int32
@@ -667,7 +667,7 @@ func (x UpdateConfig_FailureAction) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_FailureAction.Descriptor instead.
 func (UpdateConfig_FailureAction) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33, 0}
 }
 
 type UpdateConfig_Order int32
@@ -716,7 +716,7 @@ func (x UpdateConfig_Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Order.Descriptor instead.
 func (UpdateConfig_Order) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31, 1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33, 1}
 }
 
 type UpdateConfig_Promote int32
@@ -765,7 +765,7 @@ func (x UpdateConfig_Promote) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateConfig_Promote.Descriptor instead.
 func (UpdateConfig_Promote) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31, 2}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33, 2}
 }
 
 type UpdateStatus_State int32
@@ -830,7 +830,7 @@ func (x UpdateStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use UpdateStatus_State.Descriptor instead.
 func (UpdateStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{34, 0}
 }
 
 type TrafficVerdict_Result int32
@@ -891,7 +891,7 @@ func (x TrafficVerdict_Result) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TrafficVerdict_Result.Descriptor instead.
 func (TrafficVerdict_Result) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33, 0}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{35, 0}
 }
 
 // Service is a user-defined workload: a task template and a number of replicas.
@@ -958,8 +958,12 @@ type Service struct {
 	ImageUpdateVersion uint64 `protobuf:"varint,160,opt,name=image_update_version,json=imageUpdateVersion,proto3" json:"image_update_version,omitempty"`
 	// initial_snapshot is the name of the volume snapshots from before the creation of a job. Set by the state machine.
 	InitialSnapshot string `protobuf:"bytes,161,opt,name=initial_snapshot,json=initialSnapshot,proto3" json:"initial_snapshot,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// prerequisites is set while the service's new version waits for other services of its stack. Set by the state machine.
+	Prerequisites *Prerequisites `protobuf:"bytes,170,opt,name=prerequisites,proto3" json:"prerequisites,omitempty"`
+	// image_group is set if a deploy gave the service and others a new image. Set by the state machine.
+	ImageGroup    *ImageGroup `protobuf:"bytes,171,opt,name=image_group,json=imageGroup,proto3" json:"image_group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Service) Reset() {
@@ -1160,6 +1164,130 @@ func (x *Service) GetInitialSnapshot() string {
 	return ""
 }
 
+func (x *Service) GetPrerequisites() *Prerequisites {
+	if x != nil {
+		return x.Prerequisites
+	}
+	return nil
+}
+
+func (x *Service) GetImageGroup() *ImageGroup {
+	if x != nil {
+		return x.ImageGroup
+	}
+	return nil
+}
+
+// Prerequisites orders the services of a deploy or an image update.
+type Prerequisites struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// services are the names of the services whose rollouts or runs must complete first, sorted.
+	Services []string `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
+	// since is the log index of the deploy. A service that was rolled back after it has not completed.
+	Since         uint64 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Prerequisites) Reset() {
+	*x = Prerequisites{}
+	mi := &file_cluster_v1_service_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Prerequisites) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Prerequisites) ProtoMessage() {}
+
+func (x *Prerequisites) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Prerequisites.ProtoReflect.Descriptor instead.
+func (*Prerequisites) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Prerequisites) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *Prerequisites) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
+// ImageGroup identifies the services of a stack that got the same image or build in one deploy.
+type ImageGroup struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the name of the group's first service.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// spec_version is the version that the deploy gave the services.
+	SpecVersion   uint64 `protobuf:"varint,2,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageGroup) Reset() {
+	*x = ImageGroup{}
+	mi := &file_cluster_v1_service_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageGroup) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageGroup) ProtoMessage() {}
+
+func (x *ImageGroup) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_service_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageGroup.ProtoReflect.Descriptor instead.
+func (*ImageGroup) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ImageGroup) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImageGroup) GetSpecVersion() uint64 {
+	if x != nil {
+		return x.SpecVersion
+	}
+	return 0
+}
+
 // ResolvedImage is the result of resolving an image reference in a spec, as of the time of resolution.
 type ResolvedImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1177,7 +1305,7 @@ type ResolvedImage struct {
 
 func (x *ResolvedImage) Reset() {
 	*x = ResolvedImage{}
-	mi := &file_cluster_v1_service_proto_msgTypes[1]
+	mi := &file_cluster_v1_service_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1189,7 +1317,7 @@ func (x *ResolvedImage) String() string {
 func (*ResolvedImage) ProtoMessage() {}
 
 func (x *ResolvedImage) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[1]
+	mi := &file_cluster_v1_service_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1202,7 +1330,7 @@ func (x *ResolvedImage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResolvedImage.ProtoReflect.Descriptor instead.
 func (*ResolvedImage) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ResolvedImage) GetImage() string {
@@ -1263,7 +1391,7 @@ type SpecRecord struct {
 
 func (x *SpecRecord) Reset() {
 	*x = SpecRecord{}
-	mi := &file_cluster_v1_service_proto_msgTypes[2]
+	mi := &file_cluster_v1_service_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1403,7 @@ func (x *SpecRecord) String() string {
 func (*SpecRecord) ProtoMessage() {}
 
 func (x *SpecRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[2]
+	mi := &file_cluster_v1_service_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1416,7 @@ func (x *SpecRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SpecRecord.ProtoReflect.Descriptor instead.
 func (*SpecRecord) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *SpecRecord) GetNumber() uint64 {
@@ -1435,7 +1563,7 @@ type ServiceSpec struct {
 
 func (x *ServiceSpec) Reset() {
 	*x = ServiceSpec{}
-	mi := &file_cluster_v1_service_proto_msgTypes[3]
+	mi := &file_cluster_v1_service_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1575,7 @@ func (x *ServiceSpec) String() string {
 func (*ServiceSpec) ProtoMessage() {}
 
 func (x *ServiceSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[3]
+	mi := &file_cluster_v1_service_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1588,7 @@ func (x *ServiceSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceSpec.ProtoReflect.Descriptor instead.
 func (*ServiceSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ServiceSpec) GetName() string {
@@ -1693,7 +1821,7 @@ type Dependency struct {
 
 func (x *Dependency) Reset() {
 	*x = Dependency{}
-	mi := &file_cluster_v1_service_proto_msgTypes[4]
+	mi := &file_cluster_v1_service_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1833,7 @@ func (x *Dependency) String() string {
 func (*Dependency) ProtoMessage() {}
 
 func (x *Dependency) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[4]
+	mi := &file_cluster_v1_service_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1846,7 @@ func (x *Dependency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dependency.ProtoReflect.Descriptor instead.
 func (*Dependency) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Dependency) GetService() string {
@@ -1754,7 +1882,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_cluster_v1_service_proto_msgTypes[5]
+	mi := &file_cluster_v1_service_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1766,7 +1894,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[5]
+	mi := &file_cluster_v1_service_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1779,7 +1907,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Caller) GetFrom() string {
@@ -1827,7 +1955,7 @@ type ReplicatedMode struct {
 
 func (x *ReplicatedMode) Reset() {
 	*x = ReplicatedMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[6]
+	mi := &file_cluster_v1_service_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1967,7 @@ func (x *ReplicatedMode) String() string {
 func (*ReplicatedMode) ProtoMessage() {}
 
 func (x *ReplicatedMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[6]
+	mi := &file_cluster_v1_service_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1980,7 @@ func (x *ReplicatedMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicatedMode.ProtoReflect.Descriptor instead.
 func (*ReplicatedMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ReplicatedMode) GetReplicas() uint32 {
@@ -1871,7 +1999,7 @@ type GlobalMode struct {
 
 func (x *GlobalMode) Reset() {
 	*x = GlobalMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[7]
+	mi := &file_cluster_v1_service_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1883,7 +2011,7 @@ func (x *GlobalMode) String() string {
 func (*GlobalMode) ProtoMessage() {}
 
 func (x *GlobalMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[7]
+	mi := &file_cluster_v1_service_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1896,7 +2024,7 @@ func (x *GlobalMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobalMode.ProtoReflect.Descriptor instead.
 func (*GlobalMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{9}
 }
 
 // ReplicatedJobMode runs tasks until a given number of them have completed.
@@ -1911,7 +2039,7 @@ type ReplicatedJobMode struct {
 
 func (x *ReplicatedJobMode) Reset() {
 	*x = ReplicatedJobMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[8]
+	mi := &file_cluster_v1_service_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +2051,7 @@ func (x *ReplicatedJobMode) String() string {
 func (*ReplicatedJobMode) ProtoMessage() {}
 
 func (x *ReplicatedJobMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[8]
+	mi := &file_cluster_v1_service_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +2064,7 @@ func (x *ReplicatedJobMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicatedJobMode.ProtoReflect.Descriptor instead.
 func (*ReplicatedJobMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ReplicatedJobMode) GetCompletions() uint32 {
@@ -1962,7 +2090,7 @@ type GlobalJobMode struct {
 
 func (x *GlobalJobMode) Reset() {
 	*x = GlobalJobMode{}
-	mi := &file_cluster_v1_service_proto_msgTypes[9]
+	mi := &file_cluster_v1_service_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2102,7 @@ func (x *GlobalJobMode) String() string {
 func (*GlobalJobMode) ProtoMessage() {}
 
 func (x *GlobalJobMode) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[9]
+	mi := &file_cluster_v1_service_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2115,7 @@ func (x *GlobalJobMode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobalJobMode.ProtoReflect.Descriptor instead.
 func (*GlobalJobMode) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{9}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
 }
 
 // TaskSpec is the task template. Any change to it makes existing tasks out of date.
@@ -2053,7 +2181,7 @@ type TaskSpec struct {
 
 func (x *TaskSpec) Reset() {
 	*x = TaskSpec{}
-	mi := &file_cluster_v1_service_proto_msgTypes[10]
+	mi := &file_cluster_v1_service_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2193,7 @@ func (x *TaskSpec) String() string {
 func (*TaskSpec) ProtoMessage() {}
 
 func (x *TaskSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[10]
+	mi := &file_cluster_v1_service_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2206,7 @@ func (x *TaskSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskSpec.ProtoReflect.Descriptor instead.
 func (*TaskSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TaskSpec) GetContainers() []*ContainerSpec {
@@ -2275,7 +2403,7 @@ type NamedPort struct {
 
 func (x *NamedPort) Reset() {
 	*x = NamedPort{}
-	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	mi := &file_cluster_v1_service_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2287,7 +2415,7 @@ func (x *NamedPort) String() string {
 func (*NamedPort) ProtoMessage() {}
 
 func (x *NamedPort) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[11]
+	mi := &file_cluster_v1_service_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2300,7 +2428,7 @@ func (x *NamedPort) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPort.ProtoReflect.Descriptor instead.
 func (*NamedPort) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NamedPort) GetName() string {
@@ -2340,7 +2468,7 @@ type LogDriver struct {
 
 func (x *LogDriver) Reset() {
 	*x = LogDriver{}
-	mi := &file_cluster_v1_service_proto_msgTypes[12]
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2480,7 @@ func (x *LogDriver) String() string {
 func (*LogDriver) ProtoMessage() {}
 
 func (x *LogDriver) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[12]
+	mi := &file_cluster_v1_service_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2493,7 @@ func (x *LogDriver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogDriver.ProtoReflect.Descriptor instead.
 func (*LogDriver) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LogDriver) GetName() string {
@@ -2482,7 +2610,7 @@ type ContainerSpec struct {
 
 func (x *ContainerSpec) Reset() {
 	*x = ContainerSpec{}
-	mi := &file_cluster_v1_service_proto_msgTypes[13]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2494,7 +2622,7 @@ func (x *ContainerSpec) String() string {
 func (*ContainerSpec) ProtoMessage() {}
 
 func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[13]
+	mi := &file_cluster_v1_service_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2507,7 +2635,7 @@ func (x *ContainerSpec) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerSpec.ProtoReflect.Descriptor instead.
 func (*ContainerSpec) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ContainerSpec) GetRole() ContainerSpec_Role {
@@ -2824,7 +2952,7 @@ type TerminationLog struct {
 
 func (x *TerminationLog) Reset() {
 	*x = TerminationLog{}
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +2964,7 @@ func (x *TerminationLog) String() string {
 func (*TerminationLog) ProtoMessage() {}
 
 func (x *TerminationLog) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[14]
+	mi := &file_cluster_v1_service_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +2977,7 @@ func (x *TerminationLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TerminationLog.ProtoReflect.Descriptor instead.
 func (*TerminationLog) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{14}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *TerminationLog) GetPath() string {
@@ -2880,7 +3008,7 @@ type Hook struct {
 
 func (x *Hook) Reset() {
 	*x = Hook{}
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +3020,7 @@ func (x *Hook) String() string {
 func (*Hook) ProtoMessage() {}
 
 func (x *Hook) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[15]
+	mi := &file_cluster_v1_service_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3033,7 @@ func (x *Hook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Hook.ProtoReflect.Descriptor instead.
 func (*Hook) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{15}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Hook) GetAction() *HealthCheck {
@@ -2947,7 +3075,7 @@ type HookCommand struct {
 
 func (x *HookCommand) Reset() {
 	*x = HookCommand{}
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3087,7 @@ func (x *HookCommand) String() string {
 func (*HookCommand) ProtoMessage() {}
 
 func (x *HookCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[16]
+	mi := &file_cluster_v1_service_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3100,7 @@ func (x *HookCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HookCommand.ProtoReflect.Descriptor instead.
 func (*HookCommand) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{16}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HookCommand) GetCommand() []string {
@@ -3026,7 +3154,7 @@ type Device struct {
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3038,7 +3166,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[17]
+	mi := &file_cluster_v1_service_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3051,7 +3179,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{17}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Device) GetPath() string {
@@ -3087,7 +3215,7 @@ type DNSConfig struct {
 
 func (x *DNSConfig) Reset() {
 	*x = DNSConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3227,7 @@ func (x *DNSConfig) String() string {
 func (*DNSConfig) ProtoMessage() {}
 
 func (x *DNSConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[18]
+	mi := &file_cluster_v1_service_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3240,7 @@ func (x *DNSConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DNSConfig.ProtoReflect.Descriptor instead.
 func (*DNSConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{18}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DNSConfig) GetServers() []string {
@@ -3148,7 +3276,7 @@ type Ulimit struct {
 
 func (x *Ulimit) Reset() {
 	*x = Ulimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3160,7 +3288,7 @@ func (x *Ulimit) String() string {
 func (*Ulimit) ProtoMessage() {}
 
 func (x *Ulimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[19]
+	mi := &file_cluster_v1_service_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3173,7 +3301,7 @@ func (x *Ulimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
 func (*Ulimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{19}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Ulimit) GetName() string {
@@ -3234,7 +3362,7 @@ type HealthCheck struct {
 
 func (x *HealthCheck) Reset() {
 	*x = HealthCheck{}
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3246,7 +3374,7 @@ func (x *HealthCheck) String() string {
 func (*HealthCheck) ProtoMessage() {}
 
 func (x *HealthCheck) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[20]
+	mi := &file_cluster_v1_service_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3259,7 +3387,7 @@ func (x *HealthCheck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
 func (*HealthCheck) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{20}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HealthCheck) GetTest() []string {
@@ -3398,7 +3526,7 @@ type Resources struct {
 
 func (x *Resources) Reset() {
 	*x = Resources{}
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3410,7 +3538,7 @@ func (x *Resources) String() string {
 func (*Resources) ProtoMessage() {}
 
 func (x *Resources) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[21]
+	mi := &file_cluster_v1_service_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3423,7 +3551,7 @@ func (x *Resources) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resources.ProtoReflect.Descriptor instead.
 func (*Resources) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{21}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Resources) GetNanoCpus() int64 {
@@ -3526,7 +3654,7 @@ type BlockLimit struct {
 
 func (x *BlockLimit) Reset() {
 	*x = BlockLimit{}
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3538,7 +3666,7 @@ func (x *BlockLimit) String() string {
 func (*BlockLimit) ProtoMessage() {}
 
 func (x *BlockLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[22]
+	mi := &file_cluster_v1_service_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3551,7 +3679,7 @@ func (x *BlockLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockLimit.ProtoReflect.Descriptor instead.
 func (*BlockLimit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{22}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BlockLimit) GetPath() string {
@@ -3605,7 +3733,7 @@ type GenericResource struct {
 
 func (x *GenericResource) Reset() {
 	*x = GenericResource{}
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3745,7 @@ func (x *GenericResource) String() string {
 func (*GenericResource) ProtoMessage() {}
 
 func (x *GenericResource) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[23]
+	mi := &file_cluster_v1_service_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3758,7 @@ func (x *GenericResource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GenericResource.ProtoReflect.Descriptor instead.
 func (*GenericResource) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{23}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GenericResource) GetKind() string {
@@ -3677,7 +3805,7 @@ type RestartPolicy struct {
 
 func (x *RestartPolicy) Reset() {
 	*x = RestartPolicy{}
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3689,7 +3817,7 @@ func (x *RestartPolicy) String() string {
 func (*RestartPolicy) ProtoMessage() {}
 
 func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[24]
+	mi := &file_cluster_v1_service_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3702,7 +3830,7 @@ func (x *RestartPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartPolicy.ProtoReflect.Descriptor instead.
 func (*RestartPolicy) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{24}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RestartPolicy) GetCondition() RestartPolicy_Condition {
@@ -3775,7 +3903,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +3915,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[25]
+	mi := &file_cluster_v1_service_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +3928,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{25}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Placement) GetConstraints() []string {
@@ -3879,7 +4007,7 @@ type Stay struct {
 
 func (x *Stay) Reset() {
 	*x = Stay{}
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3891,7 +4019,7 @@ func (x *Stay) String() string {
 func (*Stay) ProtoMessage() {}
 
 func (x *Stay) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[26]
+	mi := &file_cluster_v1_service_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3904,7 +4032,7 @@ func (x *Stay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stay.ProtoReflect.Descriptor instead.
 func (*Stay) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{26}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Stay) GetToleration() string {
@@ -3933,7 +4061,7 @@ type WeightedSelector struct {
 
 func (x *WeightedSelector) Reset() {
 	*x = WeightedSelector{}
-	mi := &file_cluster_v1_service_proto_msgTypes[27]
+	mi := &file_cluster_v1_service_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3945,7 +4073,7 @@ func (x *WeightedSelector) String() string {
 func (*WeightedSelector) ProtoMessage() {}
 
 func (x *WeightedSelector) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[27]
+	mi := &file_cluster_v1_service_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3958,7 +4086,7 @@ func (x *WeightedSelector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WeightedSelector.ProtoReflect.Descriptor instead.
 func (*WeightedSelector) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{27}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *WeightedSelector) GetSelector() *Selector {
@@ -3991,7 +4119,7 @@ type TaskAffinity struct {
 
 func (x *TaskAffinity) Reset() {
 	*x = TaskAffinity{}
-	mi := &file_cluster_v1_service_proto_msgTypes[28]
+	mi := &file_cluster_v1_service_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4131,7 @@ func (x *TaskAffinity) String() string {
 func (*TaskAffinity) ProtoMessage() {}
 
 func (x *TaskAffinity) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[28]
+	mi := &file_cluster_v1_service_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4144,7 @@ func (x *TaskAffinity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskAffinity.ProtoReflect.Descriptor instead.
 func (*TaskAffinity) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{28}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TaskAffinity) GetTasks() *TaskSelector {
@@ -4058,7 +4186,7 @@ type Platform struct {
 
 func (x *Platform) Reset() {
 	*x = Platform{}
-	mi := &file_cluster_v1_service_proto_msgTypes[29]
+	mi := &file_cluster_v1_service_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4198,7 @@ func (x *Platform) String() string {
 func (*Platform) ProtoMessage() {}
 
 func (x *Platform) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[29]
+	mi := &file_cluster_v1_service_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4211,7 @@ func (x *Platform) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Platform.ProtoReflect.Descriptor instead.
 func (*Platform) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{29}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Platform) GetOs() string {
@@ -4122,7 +4250,7 @@ type Port struct {
 
 func (x *Port) Reset() {
 	*x = Port{}
-	mi := &file_cluster_v1_service_proto_msgTypes[30]
+	mi := &file_cluster_v1_service_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4262,7 @@ func (x *Port) String() string {
 func (*Port) ProtoMessage() {}
 
 func (x *Port) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[30]
+	mi := &file_cluster_v1_service_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4275,7 @@ func (x *Port) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Port.ProtoReflect.Descriptor instead.
 func (*Port) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{30}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Port) GetProtocol() Port_Protocol {
@@ -4234,7 +4362,7 @@ type UpdateConfig struct {
 
 func (x *UpdateConfig) Reset() {
 	*x = UpdateConfig{}
-	mi := &file_cluster_v1_service_proto_msgTypes[31]
+	mi := &file_cluster_v1_service_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4246,7 +4374,7 @@ func (x *UpdateConfig) String() string {
 func (*UpdateConfig) ProtoMessage() {}
 
 func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[31]
+	mi := &file_cluster_v1_service_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4259,7 +4387,7 @@ func (x *UpdateConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateConfig.ProtoReflect.Descriptor instead.
 func (*UpdateConfig) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{31}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UpdateConfig) GetParallelism() uint32 {
@@ -4409,7 +4537,7 @@ type UpdateStatus struct {
 
 func (x *UpdateStatus) Reset() {
 	*x = UpdateStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[32]
+	mi := &file_cluster_v1_service_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4421,7 +4549,7 @@ func (x *UpdateStatus) String() string {
 func (*UpdateStatus) ProtoMessage() {}
 
 func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[32]
+	mi := &file_cluster_v1_service_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4434,7 +4562,7 @@ func (x *UpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateStatus.ProtoReflect.Descriptor instead.
 func (*UpdateStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{32}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UpdateStatus) GetState() UpdateStatus_State {
@@ -4602,7 +4730,7 @@ type TrafficVerdict struct {
 
 func (x *TrafficVerdict) Reset() {
 	*x = TrafficVerdict{}
-	mi := &file_cluster_v1_service_proto_msgTypes[33]
+	mi := &file_cluster_v1_service_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4614,7 +4742,7 @@ func (x *TrafficVerdict) String() string {
 func (*TrafficVerdict) ProtoMessage() {}
 
 func (x *TrafficVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[33]
+	mi := &file_cluster_v1_service_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4627,7 +4755,7 @@ func (x *TrafficVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrafficVerdict.ProtoReflect.Descriptor instead.
 func (*TrafficVerdict) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{33}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TrafficVerdict) GetResult() TrafficVerdict_Result {
@@ -4724,7 +4852,7 @@ type RebalanceStatus struct {
 
 func (x *RebalanceStatus) Reset() {
 	*x = RebalanceStatus{}
-	mi := &file_cluster_v1_service_proto_msgTypes[34]
+	mi := &file_cluster_v1_service_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4736,7 +4864,7 @@ func (x *RebalanceStatus) String() string {
 func (*RebalanceStatus) ProtoMessage() {}
 
 func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[34]
+	mi := &file_cluster_v1_service_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4749,7 +4877,7 @@ func (x *RebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatus.ProtoReflect.Descriptor instead.
 func (*RebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{34}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RebalanceStatus) GetVersion() uint64 {
@@ -4824,7 +4952,7 @@ type SlotUpdate struct {
 
 func (x *SlotUpdate) Reset() {
 	*x = SlotUpdate{}
-	mi := &file_cluster_v1_service_proto_msgTypes[35]
+	mi := &file_cluster_v1_service_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4836,7 +4964,7 @@ func (x *SlotUpdate) String() string {
 func (*SlotUpdate) ProtoMessage() {}
 
 func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[35]
+	mi := &file_cluster_v1_service_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4849,7 +4977,7 @@ func (x *SlotUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SlotUpdate.ProtoReflect.Descriptor instead.
 func (*SlotUpdate) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{35}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SlotUpdate) GetSlot() uint32 {
@@ -4926,7 +5054,7 @@ type ServiceAccount struct {
 
 func (x *ServiceAccount) Reset() {
 	*x = ServiceAccount{}
-	mi := &file_cluster_v1_service_proto_msgTypes[36]
+	mi := &file_cluster_v1_service_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5066,7 @@ func (x *ServiceAccount) String() string {
 func (*ServiceAccount) ProtoMessage() {}
 
 func (x *ServiceAccount) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[36]
+	mi := &file_cluster_v1_service_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5079,7 @@ func (x *ServiceAccount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServiceAccount.ProtoReflect.Descriptor instead.
 func (*ServiceAccount) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{36}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ServiceAccount) GetName() string {
@@ -5000,7 +5128,7 @@ type TaskPolicy struct {
 
 func (x *TaskPolicy) Reset() {
 	*x = TaskPolicy{}
-	mi := &file_cluster_v1_service_proto_msgTypes[37]
+	mi := &file_cluster_v1_service_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5012,7 +5140,7 @@ func (x *TaskPolicy) String() string {
 func (*TaskPolicy) ProtoMessage() {}
 
 func (x *TaskPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_service_proto_msgTypes[37]
+	mi := &file_cluster_v1_service_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5025,7 +5153,7 @@ func (x *TaskPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskPolicy.ProtoReflect.Descriptor instead.
 func (*TaskPolicy) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_service_proto_rawDescGZIP(), []int{37}
+	return file_cluster_v1_service_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TaskPolicy) GetTasks() *Selector {
@@ -5047,7 +5175,7 @@ var File_cluster_v1_service_proto protoreflect.FileDescriptor
 const file_cluster_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/service.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x1ccluster/v1/imageupdate.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x16cluster/v1/route.proto\x1a\x19cluster/v1/selector.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf4\b\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x1ccluster/v1/imageupdate.proto\x1a\x14cluster/v1/job.proto\x1a\x16cluster/v1/mount.proto\x1a\x18cluster/v1/network.proto\x1a\x16cluster/v1/route.proto\x1a\x19cluster/v1/selector.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfc\t\n" +
 	"\aService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -5076,7 +5204,17 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x10rejected_digests\x18\x83\x01 \x03(\tB\x04\xe0\xf9\x18\x05R\x0frejectedDigests\x12,\n" +
 	"\x0eheld_snapshots\x18\x84\x01 \x03(\tB\x04\xe0\xf9\x18\x05R\rheldSnapshots\x127\n" +
 	"\x14image_update_version\x18\xa0\x01 \x01(\x04B\x04\xe0\xf9\x18\x06R\x12imageUpdateVersion\x120\n" +
-	"\x10initial_snapshot\x18\xa1\x01 \x01(\tB\x04\xe0\xf9\x18\x06R\x0finitialSnapshotJ\x04\b\x0e\x10\x0fR\x06run_at\"\x8b\x01\n" +
+	"\x10initial_snapshot\x18\xa1\x01 \x01(\tB\x04\xe0\xf9\x18\x06R\x0finitialSnapshot\x12F\n" +
+	"\rprerequisites\x18\xaa\x01 \x01(\v2\x19.cluster.v1.PrerequisitesB\x04\xe0\xf9\x18\aR\rprerequisites\x12>\n" +
+	"\vimage_group\x18\xab\x01 \x01(\v2\x16.cluster.v1.ImageGroupB\x04\xe0\xf9\x18\aR\n" +
+	"imageGroupJ\x04\b\x0e\x10\x0fR\x06run_at\"M\n" +
+	"\rPrerequisites\x12 \n" +
+	"\bservices\x18\x01 \x03(\tB\x04\xe0\xf9\x18\aR\bservices\x12\x1a\n" +
+	"\x05since\x18\x02 \x01(\x04B\x04\xe0\xf9\x18\aR\x05since\"O\n" +
+	"\n" +
+	"ImageGroup\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf9\x18\aR\x04name\x12'\n" +
+	"\fspec_version\x18\x02 \x01(\x04B\x04\xe0\xf9\x18\aR\vspecVersion\"\x8b\x01\n" +
 	"\rResolvedImage\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06pinned\x18\x02 \x01(\tR\x06pinned\x122\n" +
@@ -5575,7 +5713,7 @@ func file_cluster_v1_service_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_service_proto_enumTypes = make([]protoimpl.EnumInfo, 16)
-	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 45)
+	file_cluster_v1_service_proto_msgTypes  = make([]protoimpl.MessageInfo, 47)
 	file_cluster_v1_service_proto_goTypes   = []any{
 		TrafficDistribution(0),        // 0: cluster.v1.TrafficDistribution
 		NamespaceMode(0),              // 1: cluster.v1.NamespaceMode
@@ -5594,205 +5732,209 @@ var (
 		UpdateStatus_State(0),         // 14: cluster.v1.UpdateStatus.State
 		TrafficVerdict_Result(0),      // 15: cluster.v1.TrafficVerdict.Result
 		(*Service)(nil),               // 16: cluster.v1.Service
-		(*ResolvedImage)(nil),         // 17: cluster.v1.ResolvedImage
-		(*SpecRecord)(nil),            // 18: cluster.v1.SpecRecord
-		(*ServiceSpec)(nil),           // 19: cluster.v1.ServiceSpec
-		(*Dependency)(nil),            // 20: cluster.v1.Dependency
-		(*Caller)(nil),                // 21: cluster.v1.Caller
-		(*ReplicatedMode)(nil),        // 22: cluster.v1.ReplicatedMode
-		(*GlobalMode)(nil),            // 23: cluster.v1.GlobalMode
-		(*ReplicatedJobMode)(nil),     // 24: cluster.v1.ReplicatedJobMode
-		(*GlobalJobMode)(nil),         // 25: cluster.v1.GlobalJobMode
-		(*TaskSpec)(nil),              // 26: cluster.v1.TaskSpec
-		(*NamedPort)(nil),             // 27: cluster.v1.NamedPort
-		(*LogDriver)(nil),             // 28: cluster.v1.LogDriver
-		(*ContainerSpec)(nil),         // 29: cluster.v1.ContainerSpec
-		(*TerminationLog)(nil),        // 30: cluster.v1.TerminationLog
-		(*Hook)(nil),                  // 31: cluster.v1.Hook
-		(*HookCommand)(nil),           // 32: cluster.v1.HookCommand
-		(*Device)(nil),                // 33: cluster.v1.Device
-		(*DNSConfig)(nil),             // 34: cluster.v1.DNSConfig
-		(*Ulimit)(nil),                // 35: cluster.v1.Ulimit
-		(*HealthCheck)(nil),           // 36: cluster.v1.HealthCheck
-		(*Resources)(nil),             // 37: cluster.v1.Resources
-		(*BlockLimit)(nil),            // 38: cluster.v1.BlockLimit
-		(*GenericResource)(nil),       // 39: cluster.v1.GenericResource
-		(*RestartPolicy)(nil),         // 40: cluster.v1.RestartPolicy
-		(*Placement)(nil),             // 41: cluster.v1.Placement
-		(*Stay)(nil),                  // 42: cluster.v1.Stay
-		(*WeightedSelector)(nil),      // 43: cluster.v1.WeightedSelector
-		(*TaskAffinity)(nil),          // 44: cluster.v1.TaskAffinity
-		(*Platform)(nil),              // 45: cluster.v1.Platform
-		(*Port)(nil),                  // 46: cluster.v1.Port
-		(*UpdateConfig)(nil),          // 47: cluster.v1.UpdateConfig
-		(*UpdateStatus)(nil),          // 48: cluster.v1.UpdateStatus
-		(*TrafficVerdict)(nil),        // 49: cluster.v1.TrafficVerdict
-		(*RebalanceStatus)(nil),       // 50: cluster.v1.RebalanceStatus
-		(*SlotUpdate)(nil),            // 51: cluster.v1.SlotUpdate
-		(*ServiceAccount)(nil),        // 52: cluster.v1.ServiceAccount
-		(*TaskPolicy)(nil),            // 53: cluster.v1.TaskPolicy
-		nil,                           // 54: cluster.v1.ServiceSpec.LabelsEntry
-		nil,                           // 55: cluster.v1.ServiceSpec.TaskLabelsEntry
-		nil,                           // 56: cluster.v1.TaskSpec.SysctlsEntry
-		nil,                           // 57: cluster.v1.TaskSpec.LabelsEntry
-		nil,                           // 58: cluster.v1.LogDriver.OptionsEntry
-		nil,                           // 59: cluster.v1.LogDriver.CredentialsEntry
-		nil,                           // 60: cluster.v1.ContainerSpec.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 61: google.protobuf.Timestamp
-		(*Attachment)(nil),            // 62: cluster.v1.Attachment
-		(*ResolvedFile)(nil),          // 63: cluster.v1.ResolvedFile
-		(*JobStatus)(nil),             // 64: cluster.v1.JobStatus
-		(*Autoscale)(nil),             // 65: cluster.v1.Autoscale
-		(*DockerForm)(nil),            // 66: cluster.v1.DockerForm
-		(*ImageCheck)(nil),            // 67: cluster.v1.ImageCheck
-		(*JobPolicy)(nil),             // 68: cluster.v1.JobPolicy
-		(*Route)(nil),                 // 69: cluster.v1.Route
-		(*ImageUpdatePolicy)(nil),     // 70: cluster.v1.ImageUpdatePolicy
-		(*TaskSelector)(nil),          // 71: cluster.v1.TaskSelector
-		(*AttachmentSpec)(nil),        // 72: cluster.v1.AttachmentSpec
-		(*durationpb.Duration)(nil),   // 73: google.protobuf.Duration
-		(*FileReference)(nil),         // 74: cluster.v1.FileReference
-		(*Mount)(nil),                 // 75: cluster.v1.Mount
-		(*Selector)(nil),              // 76: cluster.v1.Selector
+		(*Prerequisites)(nil),         // 17: cluster.v1.Prerequisites
+		(*ImageGroup)(nil),            // 18: cluster.v1.ImageGroup
+		(*ResolvedImage)(nil),         // 19: cluster.v1.ResolvedImage
+		(*SpecRecord)(nil),            // 20: cluster.v1.SpecRecord
+		(*ServiceSpec)(nil),           // 21: cluster.v1.ServiceSpec
+		(*Dependency)(nil),            // 22: cluster.v1.Dependency
+		(*Caller)(nil),                // 23: cluster.v1.Caller
+		(*ReplicatedMode)(nil),        // 24: cluster.v1.ReplicatedMode
+		(*GlobalMode)(nil),            // 25: cluster.v1.GlobalMode
+		(*ReplicatedJobMode)(nil),     // 26: cluster.v1.ReplicatedJobMode
+		(*GlobalJobMode)(nil),         // 27: cluster.v1.GlobalJobMode
+		(*TaskSpec)(nil),              // 28: cluster.v1.TaskSpec
+		(*NamedPort)(nil),             // 29: cluster.v1.NamedPort
+		(*LogDriver)(nil),             // 30: cluster.v1.LogDriver
+		(*ContainerSpec)(nil),         // 31: cluster.v1.ContainerSpec
+		(*TerminationLog)(nil),        // 32: cluster.v1.TerminationLog
+		(*Hook)(nil),                  // 33: cluster.v1.Hook
+		(*HookCommand)(nil),           // 34: cluster.v1.HookCommand
+		(*Device)(nil),                // 35: cluster.v1.Device
+		(*DNSConfig)(nil),             // 36: cluster.v1.DNSConfig
+		(*Ulimit)(nil),                // 37: cluster.v1.Ulimit
+		(*HealthCheck)(nil),           // 38: cluster.v1.HealthCheck
+		(*Resources)(nil),             // 39: cluster.v1.Resources
+		(*BlockLimit)(nil),            // 40: cluster.v1.BlockLimit
+		(*GenericResource)(nil),       // 41: cluster.v1.GenericResource
+		(*RestartPolicy)(nil),         // 42: cluster.v1.RestartPolicy
+		(*Placement)(nil),             // 43: cluster.v1.Placement
+		(*Stay)(nil),                  // 44: cluster.v1.Stay
+		(*WeightedSelector)(nil),      // 45: cluster.v1.WeightedSelector
+		(*TaskAffinity)(nil),          // 46: cluster.v1.TaskAffinity
+		(*Platform)(nil),              // 47: cluster.v1.Platform
+		(*Port)(nil),                  // 48: cluster.v1.Port
+		(*UpdateConfig)(nil),          // 49: cluster.v1.UpdateConfig
+		(*UpdateStatus)(nil),          // 50: cluster.v1.UpdateStatus
+		(*TrafficVerdict)(nil),        // 51: cluster.v1.TrafficVerdict
+		(*RebalanceStatus)(nil),       // 52: cluster.v1.RebalanceStatus
+		(*SlotUpdate)(nil),            // 53: cluster.v1.SlotUpdate
+		(*ServiceAccount)(nil),        // 54: cluster.v1.ServiceAccount
+		(*TaskPolicy)(nil),            // 55: cluster.v1.TaskPolicy
+		nil,                           // 56: cluster.v1.ServiceSpec.LabelsEntry
+		nil,                           // 57: cluster.v1.ServiceSpec.TaskLabelsEntry
+		nil,                           // 58: cluster.v1.TaskSpec.SysctlsEntry
+		nil,                           // 59: cluster.v1.TaskSpec.LabelsEntry
+		nil,                           // 60: cluster.v1.LogDriver.OptionsEntry
+		nil,                           // 61: cluster.v1.LogDriver.CredentialsEntry
+		nil,                           // 62: cluster.v1.ContainerSpec.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 63: google.protobuf.Timestamp
+		(*Attachment)(nil),            // 64: cluster.v1.Attachment
+		(*ResolvedFile)(nil),          // 65: cluster.v1.ResolvedFile
+		(*JobStatus)(nil),             // 66: cluster.v1.JobStatus
+		(*Autoscale)(nil),             // 67: cluster.v1.Autoscale
+		(*DockerForm)(nil),            // 68: cluster.v1.DockerForm
+		(*ImageCheck)(nil),            // 69: cluster.v1.ImageCheck
+		(*JobPolicy)(nil),             // 70: cluster.v1.JobPolicy
+		(*Route)(nil),                 // 71: cluster.v1.Route
+		(*ImageUpdatePolicy)(nil),     // 72: cluster.v1.ImageUpdatePolicy
+		(*TaskSelector)(nil),          // 73: cluster.v1.TaskSelector
+		(*AttachmentSpec)(nil),        // 74: cluster.v1.AttachmentSpec
+		(*durationpb.Duration)(nil),   // 75: google.protobuf.Duration
+		(*FileReference)(nil),         // 76: cluster.v1.FileReference
+		(*Mount)(nil),                 // 77: cluster.v1.Mount
+		(*Selector)(nil),              // 78: cluster.v1.Selector
 	}
 )
 
 var file_cluster_v1_service_proto_depIdxs = []int32{
-	61,  // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
-	61,  // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
-	19,  // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
-	46,  // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
-	48,  // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
-	50,  // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
-	18,  // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
-	17,  // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
-	62,  // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
-	63,  // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
-	64,  // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
-	65,  // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
-	66,  // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
-	67,  // 13: cluster.v1.Service.image_checks:type_name -> cluster.v1.ImageCheck
-	45,  // 14: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
-	19,  // 15: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
-	61,  // 16: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
-	2,   // 17: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
-	17,  // 18: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
-	46,  // 19: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
-	63,  // 20: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
-	66,  // 21: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
-	54,  // 22: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
-	26,  // 23: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
-	22,  // 24: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
-	23,  // 25: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
-	24,  // 26: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
-	25,  // 27: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
-	47,  // 28: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
-	47,  // 29: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
-	46,  // 30: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
-	3,   // 31: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
-	21,  // 32: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
-	68,  // 33: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
-	20,  // 34: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
-	69,  // 35: cluster.v1.ServiceSpec.routes:type_name -> cluster.v1.Route
-	55,  // 36: cluster.v1.ServiceSpec.task_labels:type_name -> cluster.v1.ServiceSpec.TaskLabelsEntry
-	4,   // 37: cluster.v1.ServiceSpec.slot_order:type_name -> cluster.v1.ServiceSpec.SlotOrder
-	53,  // 38: cluster.v1.ServiceSpec.task_policies:type_name -> cluster.v1.TaskPolicy
-	70,  // 39: cluster.v1.ServiceSpec.image_updates:type_name -> cluster.v1.ImageUpdatePolicy
-	0,   // 40: cluster.v1.ServiceSpec.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
-	5,   // 41: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
-	9,   // 42: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
-	71,  // 43: cluster.v1.Caller.tasks:type_name -> cluster.v1.TaskSelector
-	29,  // 44: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
-	37,  // 45: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
-	37,  // 46: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
-	40,  // 47: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
-	41,  // 48: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
-	34,  // 49: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
-	56,  // 50: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
-	72,  // 51: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
-	28,  // 52: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
-	1,   // 53: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
-	1,   // 54: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
-	1,   // 55: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
-	1,   // 56: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
-	57,  // 57: cluster.v1.TaskSpec.labels:type_name -> cluster.v1.TaskSpec.LabelsEntry
-	27,  // 58: cluster.v1.TaskSpec.named_ports:type_name -> cluster.v1.NamedPort
-	27,  // 59: cluster.v1.TaskSpec.unnamed_ports:type_name -> cluster.v1.NamedPort
-	52,  // 60: cluster.v1.TaskSpec.service_account:type_name -> cluster.v1.ServiceAccount
-	73,  // 61: cluster.v1.TaskSpec.active_deadline:type_name -> google.protobuf.Duration
-	9,   // 62: cluster.v1.NamedPort.protocol:type_name -> cluster.v1.Port.Protocol
-	58,  // 63: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
-	59,  // 64: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
-	6,   // 65: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
-	37,  // 66: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
-	37,  // 67: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
-	60,  // 68: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
-	73,  // 69: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
-	73,  // 70: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
-	36,  // 71: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
-	36,  // 72: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
-	35,  // 73: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
-	74,  // 74: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
-	75,  // 75: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
-	33,  // 76: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
-	36,  // 77: cluster.v1.ContainerSpec.startup:type_name -> cluster.v1.HealthCheck
-	31,  // 78: cluster.v1.ContainerSpec.post_start:type_name -> cluster.v1.Hook
-	31,  // 79: cluster.v1.ContainerSpec.pre_stop:type_name -> cluster.v1.Hook
-	7,   // 80: cluster.v1.ContainerSpec.pull:type_name -> cluster.v1.ContainerSpec.Pull
-	30,  // 81: cluster.v1.ContainerSpec.termination_log:type_name -> cluster.v1.TerminationLog
-	36,  // 82: cluster.v1.Hook.action:type_name -> cluster.v1.HealthCheck
-	73,  // 83: cluster.v1.Hook.sleep:type_name -> google.protobuf.Duration
-	32,  // 84: cluster.v1.Hook.commands:type_name -> cluster.v1.HookCommand
-	73,  // 85: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
-	73,  // 86: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
-	73,  // 87: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
-	73,  // 88: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
-	73,  // 89: cluster.v1.HealthCheck.initial_delay:type_name -> google.protobuf.Duration
-	38,  // 90: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
-	39,  // 91: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
-	8,   // 92: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
-	73,  // 93: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
-	73,  // 94: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
-	73,  // 95: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
-	76,  // 96: cluster.v1.Placement.node_selectors:type_name -> cluster.v1.Selector
-	43,  // 97: cluster.v1.Placement.preferred_nodes:type_name -> cluster.v1.WeightedSelector
-	44,  // 98: cluster.v1.Placement.task_affinities:type_name -> cluster.v1.TaskAffinity
-	42,  // 99: cluster.v1.Placement.stays:type_name -> cluster.v1.Stay
-	73,  // 100: cluster.v1.Stay.limit:type_name -> google.protobuf.Duration
-	76,  // 101: cluster.v1.WeightedSelector.selector:type_name -> cluster.v1.Selector
-	71,  // 102: cluster.v1.TaskAffinity.tasks:type_name -> cluster.v1.TaskSelector
-	9,   // 103: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
-	10,  // 104: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
-	73,  // 105: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
-	11,  // 106: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
-	73,  // 107: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
-	12,  // 108: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
-	73,  // 109: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
-	13,  // 110: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
-	73,  // 111: cluster.v1.UpdateConfig.bake:type_name -> google.protobuf.Duration
-	14,  // 112: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
-	61,  // 113: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
-	61,  // 114: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
-	51,  // 115: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
-	14,  // 116: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
-	61,  // 117: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
-	49,  // 118: cluster.v1.UpdateStatus.traffic:type_name -> cluster.v1.TrafficVerdict
-	61,  // 119: cluster.v1.UpdateStatus.bake_ends_at:type_name -> google.protobuf.Timestamp
-	15,  // 120: cluster.v1.TrafficVerdict.result:type_name -> cluster.v1.TrafficVerdict.Result
-	61,  // 121: cluster.v1.TrafficVerdict.retry_at:type_name -> google.protobuf.Timestamp
-	61,  // 122: cluster.v1.TrafficVerdict.warming_since:type_name -> google.protobuf.Timestamp
-	61,  // 123: cluster.v1.TrafficVerdict.warm_up_ends_at:type_name -> google.protobuf.Timestamp
-	61,  // 124: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
-	61,  // 125: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
-	61,  // 126: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
-	61,  // 127: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
-	76,  // 128: cluster.v1.TaskPolicy.tasks:type_name -> cluster.v1.Selector
-	21,  // 129: cluster.v1.TaskPolicy.allow_from:type_name -> cluster.v1.Caller
-	130, // [130:130] is the sub-list for method output_type
-	130, // [130:130] is the sub-list for method input_type
-	130, // [130:130] is the sub-list for extension type_name
-	130, // [130:130] is the sub-list for extension extendee
-	0,   // [0:130] is the sub-list for field type_name
+	63,  // 0: cluster.v1.Service.created_at:type_name -> google.protobuf.Timestamp
+	63,  // 1: cluster.v1.Service.updated_at:type_name -> google.protobuf.Timestamp
+	21,  // 2: cluster.v1.Service.spec:type_name -> cluster.v1.ServiceSpec
+	48,  // 3: cluster.v1.Service.ports:type_name -> cluster.v1.Port
+	50,  // 4: cluster.v1.Service.update:type_name -> cluster.v1.UpdateStatus
+	52,  // 5: cluster.v1.Service.rebalance:type_name -> cluster.v1.RebalanceStatus
+	20,  // 6: cluster.v1.Service.history:type_name -> cluster.v1.SpecRecord
+	19,  // 7: cluster.v1.Service.images:type_name -> cluster.v1.ResolvedImage
+	64,  // 8: cluster.v1.Service.virtual:type_name -> cluster.v1.Attachment
+	65,  // 9: cluster.v1.Service.files:type_name -> cluster.v1.ResolvedFile
+	66,  // 10: cluster.v1.Service.job:type_name -> cluster.v1.JobStatus
+	67,  // 11: cluster.v1.Service.autoscale:type_name -> cluster.v1.Autoscale
+	68,  // 12: cluster.v1.Service.docker_form:type_name -> cluster.v1.DockerForm
+	69,  // 13: cluster.v1.Service.image_checks:type_name -> cluster.v1.ImageCheck
+	17,  // 14: cluster.v1.Service.prerequisites:type_name -> cluster.v1.Prerequisites
+	18,  // 15: cluster.v1.Service.image_group:type_name -> cluster.v1.ImageGroup
+	47,  // 16: cluster.v1.ResolvedImage.platforms:type_name -> cluster.v1.Platform
+	21,  // 17: cluster.v1.SpecRecord.spec:type_name -> cluster.v1.ServiceSpec
+	63,  // 18: cluster.v1.SpecRecord.created_at:type_name -> google.protobuf.Timestamp
+	2,   // 19: cluster.v1.SpecRecord.outcome:type_name -> cluster.v1.SpecRecord.Outcome
+	19,  // 20: cluster.v1.SpecRecord.images:type_name -> cluster.v1.ResolvedImage
+	48,  // 21: cluster.v1.SpecRecord.ports:type_name -> cluster.v1.Port
+	65,  // 22: cluster.v1.SpecRecord.files:type_name -> cluster.v1.ResolvedFile
+	68,  // 23: cluster.v1.SpecRecord.docker_form:type_name -> cluster.v1.DockerForm
+	56,  // 24: cluster.v1.ServiceSpec.labels:type_name -> cluster.v1.ServiceSpec.LabelsEntry
+	28,  // 25: cluster.v1.ServiceSpec.task:type_name -> cluster.v1.TaskSpec
+	24,  // 26: cluster.v1.ServiceSpec.replicated:type_name -> cluster.v1.ReplicatedMode
+	25,  // 27: cluster.v1.ServiceSpec.global:type_name -> cluster.v1.GlobalMode
+	26,  // 28: cluster.v1.ServiceSpec.replicated_job:type_name -> cluster.v1.ReplicatedJobMode
+	27,  // 29: cluster.v1.ServiceSpec.global_job:type_name -> cluster.v1.GlobalJobMode
+	49,  // 30: cluster.v1.ServiceSpec.update:type_name -> cluster.v1.UpdateConfig
+	49,  // 31: cluster.v1.ServiceSpec.rollback:type_name -> cluster.v1.UpdateConfig
+	48,  // 32: cluster.v1.ServiceSpec.ports:type_name -> cluster.v1.Port
+	3,   // 33: cluster.v1.ServiceSpec.endpoint_mode:type_name -> cluster.v1.ServiceSpec.EndpointMode
+	23,  // 34: cluster.v1.ServiceSpec.allow_from:type_name -> cluster.v1.Caller
+	70,  // 35: cluster.v1.ServiceSpec.job:type_name -> cluster.v1.JobPolicy
+	22,  // 36: cluster.v1.ServiceSpec.depends_on:type_name -> cluster.v1.Dependency
+	71,  // 37: cluster.v1.ServiceSpec.routes:type_name -> cluster.v1.Route
+	57,  // 38: cluster.v1.ServiceSpec.task_labels:type_name -> cluster.v1.ServiceSpec.TaskLabelsEntry
+	4,   // 39: cluster.v1.ServiceSpec.slot_order:type_name -> cluster.v1.ServiceSpec.SlotOrder
+	55,  // 40: cluster.v1.ServiceSpec.task_policies:type_name -> cluster.v1.TaskPolicy
+	72,  // 41: cluster.v1.ServiceSpec.image_updates:type_name -> cluster.v1.ImageUpdatePolicy
+	0,   // 42: cluster.v1.ServiceSpec.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
+	5,   // 43: cluster.v1.Dependency.condition:type_name -> cluster.v1.Dependency.Condition
+	9,   // 44: cluster.v1.Caller.protocol:type_name -> cluster.v1.Port.Protocol
+	73,  // 45: cluster.v1.Caller.tasks:type_name -> cluster.v1.TaskSelector
+	31,  // 46: cluster.v1.TaskSpec.containers:type_name -> cluster.v1.ContainerSpec
+	39,  // 47: cluster.v1.TaskSpec.limits:type_name -> cluster.v1.Resources
+	39,  // 48: cluster.v1.TaskSpec.reservations:type_name -> cluster.v1.Resources
+	42,  // 49: cluster.v1.TaskSpec.restart:type_name -> cluster.v1.RestartPolicy
+	43,  // 50: cluster.v1.TaskSpec.placement:type_name -> cluster.v1.Placement
+	36,  // 51: cluster.v1.TaskSpec.dns:type_name -> cluster.v1.DNSConfig
+	58,  // 52: cluster.v1.TaskSpec.sysctls:type_name -> cluster.v1.TaskSpec.SysctlsEntry
+	74,  // 53: cluster.v1.TaskSpec.networks:type_name -> cluster.v1.AttachmentSpec
+	30,  // 54: cluster.v1.TaskSpec.log:type_name -> cluster.v1.LogDriver
+	1,   // 55: cluster.v1.TaskSpec.pid:type_name -> cluster.v1.NamespaceMode
+	1,   // 56: cluster.v1.TaskSpec.ipc:type_name -> cluster.v1.NamespaceMode
+	1,   // 57: cluster.v1.TaskSpec.uts:type_name -> cluster.v1.NamespaceMode
+	1,   // 58: cluster.v1.TaskSpec.cgroupns:type_name -> cluster.v1.NamespaceMode
+	59,  // 59: cluster.v1.TaskSpec.labels:type_name -> cluster.v1.TaskSpec.LabelsEntry
+	29,  // 60: cluster.v1.TaskSpec.named_ports:type_name -> cluster.v1.NamedPort
+	29,  // 61: cluster.v1.TaskSpec.unnamed_ports:type_name -> cluster.v1.NamedPort
+	54,  // 62: cluster.v1.TaskSpec.service_account:type_name -> cluster.v1.ServiceAccount
+	75,  // 63: cluster.v1.TaskSpec.active_deadline:type_name -> google.protobuf.Duration
+	9,   // 64: cluster.v1.NamedPort.protocol:type_name -> cluster.v1.Port.Protocol
+	60,  // 65: cluster.v1.LogDriver.options:type_name -> cluster.v1.LogDriver.OptionsEntry
+	61,  // 66: cluster.v1.LogDriver.credentials:type_name -> cluster.v1.LogDriver.CredentialsEntry
+	6,   // 67: cluster.v1.ContainerSpec.role:type_name -> cluster.v1.ContainerSpec.Role
+	39,  // 68: cluster.v1.ContainerSpec.limits:type_name -> cluster.v1.Resources
+	39,  // 69: cluster.v1.ContainerSpec.reservations:type_name -> cluster.v1.Resources
+	62,  // 70: cluster.v1.ContainerSpec.labels:type_name -> cluster.v1.ContainerSpec.LabelsEntry
+	75,  // 71: cluster.v1.ContainerSpec.stop_grace_period:type_name -> google.protobuf.Duration
+	75,  // 72: cluster.v1.ContainerSpec.drain_timeout:type_name -> google.protobuf.Duration
+	38,  // 73: cluster.v1.ContainerSpec.health:type_name -> cluster.v1.HealthCheck
+	38,  // 74: cluster.v1.ContainerSpec.readiness:type_name -> cluster.v1.HealthCheck
+	37,  // 75: cluster.v1.ContainerSpec.ulimits:type_name -> cluster.v1.Ulimit
+	76,  // 76: cluster.v1.ContainerSpec.files:type_name -> cluster.v1.FileReference
+	77,  // 77: cluster.v1.ContainerSpec.mounts:type_name -> cluster.v1.Mount
+	35,  // 78: cluster.v1.ContainerSpec.devices:type_name -> cluster.v1.Device
+	38,  // 79: cluster.v1.ContainerSpec.startup:type_name -> cluster.v1.HealthCheck
+	33,  // 80: cluster.v1.ContainerSpec.post_start:type_name -> cluster.v1.Hook
+	33,  // 81: cluster.v1.ContainerSpec.pre_stop:type_name -> cluster.v1.Hook
+	7,   // 82: cluster.v1.ContainerSpec.pull:type_name -> cluster.v1.ContainerSpec.Pull
+	32,  // 83: cluster.v1.ContainerSpec.termination_log:type_name -> cluster.v1.TerminationLog
+	38,  // 84: cluster.v1.Hook.action:type_name -> cluster.v1.HealthCheck
+	75,  // 85: cluster.v1.Hook.sleep:type_name -> google.protobuf.Duration
+	34,  // 86: cluster.v1.Hook.commands:type_name -> cluster.v1.HookCommand
+	75,  // 87: cluster.v1.HealthCheck.interval:type_name -> google.protobuf.Duration
+	75,  // 88: cluster.v1.HealthCheck.timeout:type_name -> google.protobuf.Duration
+	75,  // 89: cluster.v1.HealthCheck.start_period:type_name -> google.protobuf.Duration
+	75,  // 90: cluster.v1.HealthCheck.start_interval:type_name -> google.protobuf.Duration
+	75,  // 91: cluster.v1.HealthCheck.initial_delay:type_name -> google.protobuf.Duration
+	40,  // 92: cluster.v1.Resources.blocks:type_name -> cluster.v1.BlockLimit
+	41,  // 93: cluster.v1.Resources.generic:type_name -> cluster.v1.GenericResource
+	8,   // 94: cluster.v1.RestartPolicy.condition:type_name -> cluster.v1.RestartPolicy.Condition
+	75,  // 95: cluster.v1.RestartPolicy.delay:type_name -> google.protobuf.Duration
+	75,  // 96: cluster.v1.RestartPolicy.max_delay:type_name -> google.protobuf.Duration
+	75,  // 97: cluster.v1.RestartPolicy.window:type_name -> google.protobuf.Duration
+	78,  // 98: cluster.v1.Placement.node_selectors:type_name -> cluster.v1.Selector
+	45,  // 99: cluster.v1.Placement.preferred_nodes:type_name -> cluster.v1.WeightedSelector
+	46,  // 100: cluster.v1.Placement.task_affinities:type_name -> cluster.v1.TaskAffinity
+	44,  // 101: cluster.v1.Placement.stays:type_name -> cluster.v1.Stay
+	75,  // 102: cluster.v1.Stay.limit:type_name -> google.protobuf.Duration
+	78,  // 103: cluster.v1.WeightedSelector.selector:type_name -> cluster.v1.Selector
+	73,  // 104: cluster.v1.TaskAffinity.tasks:type_name -> cluster.v1.TaskSelector
+	9,   // 105: cluster.v1.Port.protocol:type_name -> cluster.v1.Port.Protocol
+	10,  // 106: cluster.v1.Port.mode:type_name -> cluster.v1.Port.Mode
+	75,  // 107: cluster.v1.UpdateConfig.delay:type_name -> google.protobuf.Duration
+	11,  // 108: cluster.v1.UpdateConfig.failure_action:type_name -> cluster.v1.UpdateConfig.FailureAction
+	75,  // 109: cluster.v1.UpdateConfig.monitor:type_name -> google.protobuf.Duration
+	12,  // 110: cluster.v1.UpdateConfig.order:type_name -> cluster.v1.UpdateConfig.Order
+	75,  // 111: cluster.v1.UpdateConfig.progress_deadline:type_name -> google.protobuf.Duration
+	13,  // 112: cluster.v1.UpdateConfig.promote:type_name -> cluster.v1.UpdateConfig.Promote
+	75,  // 113: cluster.v1.UpdateConfig.bake:type_name -> google.protobuf.Duration
+	14,  // 114: cluster.v1.UpdateStatus.state:type_name -> cluster.v1.UpdateStatus.State
+	63,  // 115: cluster.v1.UpdateStatus.started_at:type_name -> google.protobuf.Timestamp
+	63,  // 116: cluster.v1.UpdateStatus.completed_at:type_name -> google.protobuf.Timestamp
+	53,  // 117: cluster.v1.UpdateStatus.progress:type_name -> cluster.v1.SlotUpdate
+	14,  // 118: cluster.v1.UpdateStatus.paused_from:type_name -> cluster.v1.UpdateStatus.State
+	63,  // 119: cluster.v1.UpdateStatus.resumed_at:type_name -> google.protobuf.Timestamp
+	51,  // 120: cluster.v1.UpdateStatus.traffic:type_name -> cluster.v1.TrafficVerdict
+	63,  // 121: cluster.v1.UpdateStatus.bake_ends_at:type_name -> google.protobuf.Timestamp
+	15,  // 122: cluster.v1.TrafficVerdict.result:type_name -> cluster.v1.TrafficVerdict.Result
+	63,  // 123: cluster.v1.TrafficVerdict.retry_at:type_name -> google.protobuf.Timestamp
+	63,  // 124: cluster.v1.TrafficVerdict.warming_since:type_name -> google.protobuf.Timestamp
+	63,  // 125: cluster.v1.TrafficVerdict.warm_up_ends_at:type_name -> google.protobuf.Timestamp
+	63,  // 126: cluster.v1.RebalanceStatus.ended_at:type_name -> google.protobuf.Timestamp
+	63,  // 127: cluster.v1.SlotUpdate.started_at:type_name -> google.protobuf.Timestamp
+	63,  // 128: cluster.v1.SlotUpdate.running_at:type_name -> google.protobuf.Timestamp
+	63,  // 129: cluster.v1.SlotUpdate.done_at:type_name -> google.protobuf.Timestamp
+	78,  // 130: cluster.v1.TaskPolicy.tasks:type_name -> cluster.v1.Selector
+	23,  // 131: cluster.v1.TaskPolicy.allow_from:type_name -> cluster.v1.Caller
+	132, // [132:132] is the sub-list for method output_type
+	132, // [132:132] is the sub-list for method input_type
+	132, // [132:132] is the sub-list for extension type_name
+	132, // [132:132] is the sub-list for extension extendee
+	0,   // [0:132] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_service_proto_init() }
@@ -5809,23 +5951,23 @@ func file_cluster_v1_service_proto_init() {
 	file_cluster_v1_network_proto_init()
 	file_cluster_v1_route_proto_init()
 	file_cluster_v1_selector_proto_init()
-	file_cluster_v1_service_proto_msgTypes[3].OneofWrappers = []any{
+	file_cluster_v1_service_proto_msgTypes[5].OneofWrappers = []any{
 		(*ServiceSpec_Replicated)(nil),
 		(*ServiceSpec_Global)(nil),
 		(*ServiceSpec_ReplicatedJob)(nil),
 		(*ServiceSpec_GlobalJob)(nil),
 	}
-	file_cluster_v1_service_proto_msgTypes[10].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[13].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[21].OneofWrappers = []any{}
-	file_cluster_v1_service_proto_msgTypes[31].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[12].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[15].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[23].OneofWrappers = []any{}
+	file_cluster_v1_service_proto_msgTypes[33].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_service_proto_rawDesc), len(file_cluster_v1_service_proto_rawDesc)),
 			NumEnums:      16,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -80,6 +80,59 @@ func (OnDrift) EnumDescriptor() ([]byte, []int) {
 	return file_control_v1_stack_proto_rawDescGZIP(), []int{0}
 }
 
+// OnRunningJob selects what a deploy does if it would replace a running job, or a service that the job depends on.
+type OnRunningJob int32
+
+const (
+	// UNSPECIFIED rejects the deploy.
+	OnRunningJob_ON_RUNNING_JOB_UNSPECIFIED OnRunningJob = 0
+	// REPORT writes nothing, and returns a plan with running_jobs.
+	OnRunningJob_ON_RUNNING_JOB_REPORT OnRunningJob = 1
+	// INTERRUPT deploys anyway.
+	OnRunningJob_ON_RUNNING_JOB_INTERRUPT OnRunningJob = 2
+)
+
+// Enum value maps for OnRunningJob.
+var (
+	OnRunningJob_name = map[int32]string{
+		0: "ON_RUNNING_JOB_UNSPECIFIED",
+		1: "ON_RUNNING_JOB_REPORT",
+		2: "ON_RUNNING_JOB_INTERRUPT",
+	}
+	OnRunningJob_value = map[string]int32{
+		"ON_RUNNING_JOB_UNSPECIFIED": 0,
+		"ON_RUNNING_JOB_REPORT":      1,
+		"ON_RUNNING_JOB_INTERRUPT":   2,
+	}
+)
+
+func (x OnRunningJob) Enum() *OnRunningJob {
+	p := new(OnRunningJob)
+	*p = x
+	return p
+}
+
+func (x OnRunningJob) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (OnRunningJob) Descriptor() protoreflect.EnumDescriptor {
+	return file_control_v1_stack_proto_enumTypes[1].Descriptor()
+}
+
+func (OnRunningJob) Type() protoreflect.EnumType {
+	return &file_control_v1_stack_proto_enumTypes[1]
+}
+
+func (x OnRunningJob) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use OnRunningJob.Descriptor instead.
+func (OnRunningJob) EnumDescriptor() ([]byte, []int) {
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{1}
+}
+
 type ApplyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// stack is the name of the owning stack. Its label is added to each object.
@@ -111,7 +164,11 @@ type ApplyRequest struct {
 	// accepts builds that were rolled back, and builds of other stacks' deploys.
 	UpdateImages bool `protobuf:"varint,60,opt,name=update_images,json=updateImages,proto3" json:"update_images,omitempty"`
 	// inputs are stored like source, and compared with those of the current revision. If unset, those are kept.
-	Inputs        *v1.StackInputs `protobuf:"bytes,50,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	Inputs *v1.StackInputs `protobuf:"bytes,50,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	// builds has an opaque key for each service with a build section, by service name. Services with the same key count as
+	// having the same image.
+	Builds        map[string]string `protobuf:"bytes,170,rep,name=builds,proto3" json:"builds,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	OnRunningJob  OnRunningJob      `protobuf:"varint,171,opt,name=on_running_job,json=onRunningJob,proto3,enum=control.v1.OnRunningJob" json:"on_running_job,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -244,6 +301,20 @@ func (x *ApplyRequest) GetInputs() *v1.StackInputs {
 	return nil
 }
 
+func (x *ApplyRequest) GetBuilds() map[string]string {
+	if x != nil {
+		return x.Builds
+	}
+	return nil
+}
+
+func (x *ApplyRequest) GetOnRunningJob() OnRunningJob {
+	if x != nil {
+		return x.OnRunningJob
+	}
+	return OnRunningJob_ON_RUNNING_JOB_UNSPECIFIED
+}
+
 // ObjectVersion is the version of an object that is identified by kind and name.
 type ObjectVersion struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -361,7 +432,9 @@ type StackPlan struct {
 	// kept_images are all tags whose latest version the write leaves out, for any reason. A warning explains each.
 	KeptImages []string `protobuf:"bytes,61,rep,name=kept_images,json=keptImages,proto3" json:"kept_images,omitempty"`
 	// to_confirm repeats the warnings that an interactive client should have the user confirm before a deploy.
-	ToConfirm     []string `protobuf:"bytes,50,rep,name=to_confirm,json=toConfirm,proto3" json:"to_confirm,omitempty"`
+	ToConfirm []string `protobuf:"bytes,50,rep,name=to_confirm,json=toConfirm,proto3" json:"to_confirm,omitempty"`
+	// running_jobs are the names of the jobs that must end before the write.
+	RunningJobs   []string `protobuf:"bytes,170,rep,name=running_jobs,json=runningJobs,proto3" json:"running_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -448,6 +521,13 @@ func (x *StackPlan) GetKeptImages() []string {
 func (x *StackPlan) GetToConfirm() []string {
 	if x != nil {
 		return x.ToConfirm
+	}
+	return nil
+}
+
+func (x *StackPlan) GetRunningJobs() []string {
+	if x != nil {
+		return x.RunningJobs
 	}
 	return nil
 }
@@ -799,7 +879,9 @@ type GetStackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
 	// objects requests the stack's members in the form of a declaration.
-	Objects       bool `protobuf:"varint,2,opt,name=objects,proto3" json:"objects,omitempty"`
+	Objects bool `protobuf:"varint,2,opt,name=objects,proto3" json:"objects,omitempty"`
+	// progress requests GetStackResponse.progress.
+	Progress      bool `protobuf:"varint,170,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -848,6 +930,13 @@ func (x *GetStackRequest) GetObjects() bool {
 	return false
 }
 
+func (x *GetStackRequest) GetProgress() bool {
+	if x != nil {
+		return x.Progress
+	}
+	return false
+}
+
 type GetStackResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Stack *StackView             `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
@@ -856,7 +945,11 @@ type GetStackResponse struct {
 	// objects are the members in their current state, including the content of configs.
 	Objects *v1.ObjectSet `protobuf:"bytes,3,opt,name=objects,proto3" json:"objects,omitempty"`
 	// waiting covers the objects that were removed from the stack but still exist, and explains why each remains.
-	Waiting       []string `protobuf:"bytes,4,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting []string `protobuf:"bytes,4,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// progress compares each service with the current revision, in the order of services. It is set on request.
+	Progress []*RevisionProgress `protobuf:"bytes,170,rep,name=progress,proto3" json:"progress,omitempty"`
+	// rollback_to is the revision that a rollback restores by default, or 0 if there is none. It is set with progress.
+	RollbackTo    uint64 `protobuf:"varint,171,opt,name=rollback_to,json=rollbackTo,proto3" json:"rollback_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -919,6 +1012,137 @@ func (x *GetStackResponse) GetWaiting() []string {
 	return nil
 }
 
+func (x *GetStackResponse) GetProgress() []*RevisionProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *GetStackResponse) GetRollbackTo() uint64 {
+	if x != nil {
+		return x.RollbackTo
+	}
+	return 0
+}
+
+// RevisionProgress describes how far a service has followed its stack's current revision.
+type RevisionProgress struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	// changed is true if the revision gives the service a version that it did not have before.
+	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
+	// new_tasks counts the started tasks with the revision's version, and previous_tasks those with another one. A job has
+	// one of either, for the version that it ran last.
+	NewTasks      uint32 `protobuf:"varint,3,opt,name=new_tasks,json=newTasks,proto3" json:"new_tasks,omitempty"`
+	PreviousTasks uint32 `protobuf:"varint,4,opt,name=previous_tasks,json=previousTasks,proto3" json:"previous_tasks,omitempty"`
+	// previous_images are the images of the previous tasks, if they differ from the revision's.
+	PreviousImages []string `protobuf:"bytes,5,rep,name=previous_images,json=previousImages,proto3" json:"previous_images,omitempty"`
+	// failed is true if the service's own rollout or run has failed.
+	Failed bool `protobuf:"varint,6,opt,name=failed,proto3" json:"failed,omitempty"`
+	// rolling_back is true until a rollback has ended, also one that is about to follow another service's.
+	RollingBack bool `protobuf:"varint,7,opt,name=rolling_back,json=rollingBack,proto3" json:"rolling_back,omitempty"`
+	// running_job is true while the service is a job with a task at work.
+	RunningJob bool `protobuf:"varint,8,opt,name=running_job,json=runningJob,proto3" json:"running_job,omitempty"`
+	// pending is true if the service keeps the revision's spec, but has not completed its rollout or run.
+	Pending       bool `protobuf:"varint,9,opt,name=pending,proto3" json:"pending,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevisionProgress) Reset() {
+	*x = RevisionProgress{}
+	mi := &file_control_v1_stack_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevisionProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevisionProgress) ProtoMessage() {}
+
+func (x *RevisionProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_stack_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevisionProgress.ProtoReflect.Descriptor instead.
+func (*RevisionProgress) Descriptor() ([]byte, []int) {
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RevisionProgress) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *RevisionProgress) GetChanged() bool {
+	if x != nil {
+		return x.Changed
+	}
+	return false
+}
+
+func (x *RevisionProgress) GetNewTasks() uint32 {
+	if x != nil {
+		return x.NewTasks
+	}
+	return 0
+}
+
+func (x *RevisionProgress) GetPreviousTasks() uint32 {
+	if x != nil {
+		return x.PreviousTasks
+	}
+	return 0
+}
+
+func (x *RevisionProgress) GetPreviousImages() []string {
+	if x != nil {
+		return x.PreviousImages
+	}
+	return nil
+}
+
+func (x *RevisionProgress) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *RevisionProgress) GetRollingBack() bool {
+	if x != nil {
+		return x.RollingBack
+	}
+	return false
+}
+
+func (x *RevisionProgress) GetRunningJob() bool {
+	if x != nil {
+		return x.RunningJob
+	}
+	return false
+}
+
+func (x *RevisionProgress) GetPending() bool {
+	if x != nil {
+		return x.Pending
+	}
+	return false
+}
+
 type GetStackSourceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Stack         string                 `protobuf:"bytes,1,opt,name=stack,proto3" json:"stack,omitempty"`
@@ -928,7 +1152,7 @@ type GetStackSourceRequest struct {
 
 func (x *GetStackSourceRequest) Reset() {
 	*x = GetStackSourceRequest{}
-	mi := &file_control_v1_stack_proto_msgTypes[11]
+	mi := &file_control_v1_stack_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1164,7 @@ func (x *GetStackSourceRequest) String() string {
 func (*GetStackSourceRequest) ProtoMessage() {}
 
 func (x *GetStackSourceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[11]
+	mi := &file_control_v1_stack_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1177,7 @@ func (x *GetStackSourceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStackSourceRequest.ProtoReflect.Descriptor instead.
 func (*GetStackSourceRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{11}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetStackSourceRequest) GetStack() string {
@@ -973,7 +1197,7 @@ type GetStackSourceResponse struct {
 
 func (x *GetStackSourceResponse) Reset() {
 	*x = GetStackSourceResponse{}
-	mi := &file_control_v1_stack_proto_msgTypes[12]
+	mi := &file_control_v1_stack_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -985,7 +1209,7 @@ func (x *GetStackSourceResponse) String() string {
 func (*GetStackSourceResponse) ProtoMessage() {}
 
 func (x *GetStackSourceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[12]
+	mi := &file_control_v1_stack_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -998,7 +1222,7 @@ func (x *GetStackSourceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStackSourceResponse.ProtoReflect.Descriptor instead.
 func (*GetStackSourceResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{12}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetStackSourceResponse) GetSource() *v1.StackSource {
@@ -1021,7 +1245,7 @@ type RollbackStackRequest struct {
 
 func (x *RollbackStackRequest) Reset() {
 	*x = RollbackStackRequest{}
-	mi := &file_control_v1_stack_proto_msgTypes[13]
+	mi := &file_control_v1_stack_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1033,7 +1257,7 @@ func (x *RollbackStackRequest) String() string {
 func (*RollbackStackRequest) ProtoMessage() {}
 
 func (x *RollbackStackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[13]
+	mi := &file_control_v1_stack_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1046,7 +1270,7 @@ func (x *RollbackStackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackStackRequest.ProtoReflect.Descriptor instead.
 func (*RollbackStackRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{13}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RollbackStackRequest) GetStack() string {
@@ -1088,7 +1312,7 @@ type RollbackStackResponse struct {
 
 func (x *RollbackStackResponse) Reset() {
 	*x = RollbackStackResponse{}
-	mi := &file_control_v1_stack_proto_msgTypes[14]
+	mi := &file_control_v1_stack_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1324,7 @@ func (x *RollbackStackResponse) String() string {
 func (*RollbackStackResponse) ProtoMessage() {}
 
 func (x *RollbackStackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[14]
+	mi := &file_control_v1_stack_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1337,7 @@ func (x *RollbackStackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackStackResponse.ProtoReflect.Descriptor instead.
 func (*RollbackStackResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{14}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RollbackStackResponse) GetPlan() *StackPlan {
@@ -1141,7 +1365,7 @@ type RestartStackRequest struct {
 
 func (x *RestartStackRequest) Reset() {
 	*x = RestartStackRequest{}
-	mi := &file_control_v1_stack_proto_msgTypes[15]
+	mi := &file_control_v1_stack_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1153,7 +1377,7 @@ func (x *RestartStackRequest) String() string {
 func (*RestartStackRequest) ProtoMessage() {}
 
 func (x *RestartStackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[15]
+	mi := &file_control_v1_stack_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1166,7 +1390,7 @@ func (x *RestartStackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartStackRequest.ProtoReflect.Descriptor instead.
 func (*RestartStackRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{15}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RestartStackRequest) GetStack() string {
@@ -1195,7 +1419,7 @@ type RestartStackResponse struct {
 
 func (x *RestartStackResponse) Reset() {
 	*x = RestartStackResponse{}
-	mi := &file_control_v1_stack_proto_msgTypes[16]
+	mi := &file_control_v1_stack_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1431,7 @@ func (x *RestartStackResponse) String() string {
 func (*RestartStackResponse) ProtoMessage() {}
 
 func (x *RestartStackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[16]
+	mi := &file_control_v1_stack_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1444,7 @@ func (x *RestartStackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestartStackResponse.ProtoReflect.Descriptor instead.
 func (*RestartStackResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{16}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RestartStackResponse) GetServices() []*ServiceView {
@@ -1250,7 +1474,7 @@ type RemoveStackRequest struct {
 
 func (x *RemoveStackRequest) Reset() {
 	*x = RemoveStackRequest{}
-	mi := &file_control_v1_stack_proto_msgTypes[17]
+	mi := &file_control_v1_stack_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1262,7 +1486,7 @@ func (x *RemoveStackRequest) String() string {
 func (*RemoveStackRequest) ProtoMessage() {}
 
 func (x *RemoveStackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[17]
+	mi := &file_control_v1_stack_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1275,7 +1499,7 @@ func (x *RemoveStackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStackRequest.ProtoReflect.Descriptor instead.
 func (*RemoveStackRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{17}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RemoveStackRequest) GetStack() string {
@@ -1310,7 +1534,7 @@ type RemoveStackResponse struct {
 
 func (x *RemoveStackResponse) Reset() {
 	*x = RemoveStackResponse{}
-	mi := &file_control_v1_stack_proto_msgTypes[18]
+	mi := &file_control_v1_stack_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1546,7 @@ func (x *RemoveStackResponse) String() string {
 func (*RemoveStackResponse) ProtoMessage() {}
 
 func (x *RemoveStackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_stack_proto_msgTypes[18]
+	mi := &file_control_v1_stack_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1559,7 @@ func (x *RemoveStackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStackResponse.ProtoReflect.Descriptor instead.
 func (*RemoveStackResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_stack_proto_rawDescGZIP(), []int{18}
+	return file_control_v1_stack_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveStackResponse) GetRemoved() []*v1.ObjectRef {
@@ -1357,7 +1581,7 @@ var File_control_v1_stack_proto protoreflect.FileDescriptor
 const file_control_v1_stack_proto_rawDesc = "" +
 	"\n" +
 	"\x16control/v1/stack.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x16cluster/v1/stack.proto\x1a\x18control/v1/service.proto\"\xc1\x04\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x16cluster/v1/stack.proto\x1a\x18control/v1/service.proto\"\xfc\x05\n" +
 	"\fApplyRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x125\n" +
 	"\aobjects\x18\x02 \x01(\v2\x15.cluster.v1.ObjectSetB\x04\xe0\xf3\x18\x01R\aobjects\x12\x12\n" +
@@ -1373,12 +1597,17 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\fkeep_content\x18\x1f \x03(\tR\vkeepContent\x12#\n" +
 	"\rremove_logins\x18F \x01(\bR\fremoveLogins\x12#\n" +
 	"\rupdate_images\x18< \x01(\bR\fupdateImages\x12/\n" +
-	"\x06inputs\x182 \x01(\v2\x17.cluster.v1.StackInputsR\x06inputs\"X\n" +
+	"\x06inputs\x182 \x01(\v2\x17.cluster.v1.StackInputsR\x06inputs\x12=\n" +
+	"\x06builds\x18\xaa\x01 \x03(\v2$.control.v1.ApplyRequest.BuildsEntryR\x06builds\x12?\n" +
+	"\x0eon_running_job\x18\xab\x01 \x01(\x0e2\x18.control.v1.OnRunningJobR\fonRunningJob\x1a9\n" +
+	"\vBuildsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"X\n" +
 	"\rObjectVersion\x12-\n" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\":\n" +
 	"\rApplyResponse\x12)\n" +
-	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\"\xa0\x02\n" +
+	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\"\xc4\x02\n" +
 	"\tStackPlan\x123\n" +
 	"\aobjects\x18\x01 \x03(\v2\x19.control.v1.PlannedObjectR\aobjects\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1a\n" +
@@ -1390,7 +1619,8 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\vkept_images\x18= \x03(\tR\n" +
 	"keptImages\x12\x1d\n" +
 	"\n" +
-	"to_confirm\x182 \x03(\tR\ttoConfirm\"\xc3\x02\n" +
+	"to_confirm\x182 \x03(\tR\ttoConfirm\x12\"\n" +
+	"\frunning_jobs\x18\xaa\x01 \x03(\tR\vrunningJobs\"\xc3\x02\n" +
 	"\rPlannedObject\x12-\n" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x127\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1f.cluster.v1.ObjectChange.ActionR\x06action\x12\x18\n" +
@@ -1414,15 +1644,30 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\x05stack\x18\x01 \x01(\v2\x11.cluster.v1.StackR\x05stack\x12\x1a\n" +
 	"\bservices\x18\x02 \x01(\rR\bservices\x12\x18\n" +
 	"\arunning\x18\x03 \x01(\rR\arunning\x12\x18\n" +
-	"\adesired\x18\x04 \x01(\rR\adesired\"G\n" +
+	"\adesired\x18\x04 \x01(\rR\adesired\"d\n" +
 	"\x0fGetStackRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x12\x18\n" +
-	"\aobjects\x18\x02 \x01(\bR\aobjects\"\xbf\x01\n" +
+	"\aobjects\x18\x02 \x01(\bR\aobjects\x12\x1b\n" +
+	"\bprogress\x18\xaa\x01 \x01(\bR\bprogress\"\x9c\x02\n" +
 	"\x10GetStackResponse\x12+\n" +
 	"\x05stack\x18\x01 \x01(\v2\x15.control.v1.StackViewR\x05stack\x123\n" +
 	"\bservices\x18\x02 \x03(\v2\x17.control.v1.ServiceViewR\bservices\x12/\n" +
 	"\aobjects\x18\x03 \x01(\v2\x15.cluster.v1.ObjectSetR\aobjects\x12\x18\n" +
-	"\awaiting\x18\x04 \x03(\tR\awaiting\"3\n" +
+	"\awaiting\x18\x04 \x03(\tR\awaiting\x129\n" +
+	"\bprogress\x18\xaa\x01 \x03(\v2\x1c.control.v1.RevisionProgressR\bprogress\x12 \n" +
+	"\vrollback_to\x18\xab\x01 \x01(\x04R\n" +
+	"rollbackTo\"\xa9\x02\n" +
+	"\x10RevisionProgress\x12\x18\n" +
+	"\aservice\x18\x01 \x01(\tR\aservice\x12\x18\n" +
+	"\achanged\x18\x02 \x01(\bR\achanged\x12\x1b\n" +
+	"\tnew_tasks\x18\x03 \x01(\rR\bnewTasks\x12%\n" +
+	"\x0eprevious_tasks\x18\x04 \x01(\rR\rpreviousTasks\x12'\n" +
+	"\x0fprevious_images\x18\x05 \x03(\tR\x0epreviousImages\x12\x16\n" +
+	"\x06failed\x18\x06 \x01(\bR\x06failed\x12!\n" +
+	"\frolling_back\x18\a \x01(\bR\vrollingBack\x12\x1f\n" +
+	"\vrunning_job\x18\b \x01(\bR\n" +
+	"runningJob\x12\x18\n" +
+	"\apending\x18\t \x01(\bR\apending\"3\n" +
 	"\x15GetStackSourceRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\"I\n" +
 	"\x16GetStackSourceResponse\x12/\n" +
@@ -1453,7 +1698,11 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\x14ON_DRIFT_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fON_DRIFT_REFUSE\x10\x01\x12\x16\n" +
 	"\x12ON_DRIFT_OVERWRITE\x10\x02\x12\x11\n" +
-	"\rON_DRIFT_KEEP\x10\x032\x96\x06\n" +
+	"\rON_DRIFT_KEEP\x10\x03*g\n" +
+	"\fOnRunningJob\x12\x1e\n" +
+	"\x1aON_RUNNING_JOB_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15ON_RUNNING_JOB_REPORT\x10\x01\x12\x1c\n" +
+	"\x18ON_RUNNING_JOB_INTERRUPT\x10\x022\x96\x06\n" +
 	"\fStackService\x12\\\n" +
 	"\x05Apply\x12\x18.control.v1.ApplyRequest\x1a\x19.control.v1.ApplyResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fdeploy stack\x12m\n" +
 	"\n" +
@@ -1483,85 +1732,91 @@ func file_control_v1_stack_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_stack_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_control_v1_stack_proto_msgTypes  = make([]protoimpl.MessageInfo, 19)
+	file_control_v1_stack_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+	file_control_v1_stack_proto_msgTypes  = make([]protoimpl.MessageInfo, 21)
 	file_control_v1_stack_proto_goTypes   = []any{
 		OnDrift(0),                     // 0: control.v1.OnDrift
-		(*ApplyRequest)(nil),           // 1: control.v1.ApplyRequest
-		(*ObjectVersion)(nil),          // 2: control.v1.ObjectVersion
-		(*ApplyResponse)(nil),          // 3: control.v1.ApplyResponse
-		(*StackPlan)(nil),              // 4: control.v1.StackPlan
-		(*PlannedObject)(nil),          // 5: control.v1.PlannedObject
-		(*FieldChange)(nil),            // 6: control.v1.FieldChange
-		(*ListStacksRequest)(nil),      // 7: control.v1.ListStacksRequest
-		(*ListStacksResponse)(nil),     // 8: control.v1.ListStacksResponse
-		(*StackView)(nil),              // 9: control.v1.StackView
-		(*GetStackRequest)(nil),        // 10: control.v1.GetStackRequest
-		(*GetStackResponse)(nil),       // 11: control.v1.GetStackResponse
-		(*GetStackSourceRequest)(nil),  // 12: control.v1.GetStackSourceRequest
-		(*GetStackSourceResponse)(nil), // 13: control.v1.GetStackSourceResponse
-		(*RollbackStackRequest)(nil),   // 14: control.v1.RollbackStackRequest
-		(*RollbackStackResponse)(nil),  // 15: control.v1.RollbackStackResponse
-		(*RestartStackRequest)(nil),    // 16: control.v1.RestartStackRequest
-		(*RestartStackResponse)(nil),   // 17: control.v1.RestartStackResponse
-		(*RemoveStackRequest)(nil),     // 18: control.v1.RemoveStackRequest
-		(*RemoveStackResponse)(nil),    // 19: control.v1.RemoveStackResponse
-		(*v1.ObjectSet)(nil),           // 20: cluster.v1.ObjectSet
-		ResolveImages(0),               // 21: control.v1.ResolveImages
-		(*v1.StackSource)(nil),         // 22: cluster.v1.StackSource
-		(*v1.StackInputs)(nil),         // 23: cluster.v1.StackInputs
-		(*v1.ObjectRef)(nil),           // 24: cluster.v1.ObjectRef
-		v1.ObjectChange_Action(0),      // 25: cluster.v1.ObjectChange.Action
-		(*PlannedSlot)(nil),            // 26: control.v1.PlannedSlot
-		(*v1.Stack)(nil),               // 27: cluster.v1.Stack
-		(*ServiceView)(nil),            // 28: control.v1.ServiceView
+		OnRunningJob(0),                // 1: control.v1.OnRunningJob
+		(*ApplyRequest)(nil),           // 2: control.v1.ApplyRequest
+		(*ObjectVersion)(nil),          // 3: control.v1.ObjectVersion
+		(*ApplyResponse)(nil),          // 4: control.v1.ApplyResponse
+		(*StackPlan)(nil),              // 5: control.v1.StackPlan
+		(*PlannedObject)(nil),          // 6: control.v1.PlannedObject
+		(*FieldChange)(nil),            // 7: control.v1.FieldChange
+		(*ListStacksRequest)(nil),      // 8: control.v1.ListStacksRequest
+		(*ListStacksResponse)(nil),     // 9: control.v1.ListStacksResponse
+		(*StackView)(nil),              // 10: control.v1.StackView
+		(*GetStackRequest)(nil),        // 11: control.v1.GetStackRequest
+		(*GetStackResponse)(nil),       // 12: control.v1.GetStackResponse
+		(*RevisionProgress)(nil),       // 13: control.v1.RevisionProgress
+		(*GetStackSourceRequest)(nil),  // 14: control.v1.GetStackSourceRequest
+		(*GetStackSourceResponse)(nil), // 15: control.v1.GetStackSourceResponse
+		(*RollbackStackRequest)(nil),   // 16: control.v1.RollbackStackRequest
+		(*RollbackStackResponse)(nil),  // 17: control.v1.RollbackStackResponse
+		(*RestartStackRequest)(nil),    // 18: control.v1.RestartStackRequest
+		(*RestartStackResponse)(nil),   // 19: control.v1.RestartStackResponse
+		(*RemoveStackRequest)(nil),     // 20: control.v1.RemoveStackRequest
+		(*RemoveStackResponse)(nil),    // 21: control.v1.RemoveStackResponse
+		nil,                            // 22: control.v1.ApplyRequest.BuildsEntry
+		(*v1.ObjectSet)(nil),           // 23: cluster.v1.ObjectSet
+		ResolveImages(0),               // 24: control.v1.ResolveImages
+		(*v1.StackSource)(nil),         // 25: cluster.v1.StackSource
+		(*v1.StackInputs)(nil),         // 26: cluster.v1.StackInputs
+		(*v1.ObjectRef)(nil),           // 27: cluster.v1.ObjectRef
+		v1.ObjectChange_Action(0),      // 28: cluster.v1.ObjectChange.Action
+		(*PlannedSlot)(nil),            // 29: control.v1.PlannedSlot
+		(*v1.Stack)(nil),               // 30: cluster.v1.Stack
+		(*ServiceView)(nil),            // 31: control.v1.ServiceView
 	}
 )
 
 var file_control_v1_stack_proto_depIdxs = []int32{
-	20, // 0: control.v1.ApplyRequest.objects:type_name -> cluster.v1.ObjectSet
-	21, // 1: control.v1.ApplyRequest.resolve:type_name -> control.v1.ResolveImages
+	23, // 0: control.v1.ApplyRequest.objects:type_name -> cluster.v1.ObjectSet
+	24, // 1: control.v1.ApplyRequest.resolve:type_name -> control.v1.ResolveImages
 	0,  // 2: control.v1.ApplyRequest.on_drift:type_name -> control.v1.OnDrift
-	2,  // 3: control.v1.ApplyRequest.based_on:type_name -> control.v1.ObjectVersion
-	22, // 4: control.v1.ApplyRequest.source:type_name -> cluster.v1.StackSource
-	23, // 5: control.v1.ApplyRequest.inputs:type_name -> cluster.v1.StackInputs
-	24, // 6: control.v1.ObjectVersion.object:type_name -> cluster.v1.ObjectRef
-	4,  // 7: control.v1.ApplyResponse.plan:type_name -> control.v1.StackPlan
-	5,  // 8: control.v1.StackPlan.objects:type_name -> control.v1.PlannedObject
-	24, // 9: control.v1.PlannedObject.object:type_name -> cluster.v1.ObjectRef
-	25, // 10: control.v1.PlannedObject.action:type_name -> cluster.v1.ObjectChange.Action
-	6,  // 11: control.v1.PlannedObject.fields:type_name -> control.v1.FieldChange
-	6,  // 12: control.v1.PlannedObject.drift:type_name -> control.v1.FieldChange
-	26, // 13: control.v1.PlannedObject.slots:type_name -> control.v1.PlannedSlot
-	9,  // 14: control.v1.ListStacksResponse.stacks:type_name -> control.v1.StackView
-	27, // 15: control.v1.StackView.stack:type_name -> cluster.v1.Stack
-	9,  // 16: control.v1.GetStackResponse.stack:type_name -> control.v1.StackView
-	28, // 17: control.v1.GetStackResponse.services:type_name -> control.v1.ServiceView
-	20, // 18: control.v1.GetStackResponse.objects:type_name -> cluster.v1.ObjectSet
-	22, // 19: control.v1.GetStackSourceResponse.source:type_name -> cluster.v1.StackSource
-	0,  // 20: control.v1.RollbackStackRequest.on_drift:type_name -> control.v1.OnDrift
-	4,  // 21: control.v1.RollbackStackResponse.plan:type_name -> control.v1.StackPlan
-	28, // 22: control.v1.RestartStackResponse.services:type_name -> control.v1.ServiceView
-	24, // 23: control.v1.RemoveStackResponse.removed:type_name -> cluster.v1.ObjectRef
-	1,  // 24: control.v1.StackService.Apply:input_type -> control.v1.ApplyRequest
-	7,  // 25: control.v1.StackService.ListStacks:input_type -> control.v1.ListStacksRequest
-	10, // 26: control.v1.StackService.GetStack:input_type -> control.v1.GetStackRequest
-	12, // 27: control.v1.StackService.GetStackSource:input_type -> control.v1.GetStackSourceRequest
-	14, // 28: control.v1.StackService.RollbackStack:input_type -> control.v1.RollbackStackRequest
-	16, // 29: control.v1.StackService.RestartStack:input_type -> control.v1.RestartStackRequest
-	18, // 30: control.v1.StackService.RemoveStack:input_type -> control.v1.RemoveStackRequest
-	3,  // 31: control.v1.StackService.Apply:output_type -> control.v1.ApplyResponse
-	8,  // 32: control.v1.StackService.ListStacks:output_type -> control.v1.ListStacksResponse
-	11, // 33: control.v1.StackService.GetStack:output_type -> control.v1.GetStackResponse
-	13, // 34: control.v1.StackService.GetStackSource:output_type -> control.v1.GetStackSourceResponse
-	15, // 35: control.v1.StackService.RollbackStack:output_type -> control.v1.RollbackStackResponse
-	17, // 36: control.v1.StackService.RestartStack:output_type -> control.v1.RestartStackResponse
-	19, // 37: control.v1.StackService.RemoveStack:output_type -> control.v1.RemoveStackResponse
-	31, // [31:38] is the sub-list for method output_type
-	24, // [24:31] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	3,  // 3: control.v1.ApplyRequest.based_on:type_name -> control.v1.ObjectVersion
+	25, // 4: control.v1.ApplyRequest.source:type_name -> cluster.v1.StackSource
+	26, // 5: control.v1.ApplyRequest.inputs:type_name -> cluster.v1.StackInputs
+	22, // 6: control.v1.ApplyRequest.builds:type_name -> control.v1.ApplyRequest.BuildsEntry
+	1,  // 7: control.v1.ApplyRequest.on_running_job:type_name -> control.v1.OnRunningJob
+	27, // 8: control.v1.ObjectVersion.object:type_name -> cluster.v1.ObjectRef
+	5,  // 9: control.v1.ApplyResponse.plan:type_name -> control.v1.StackPlan
+	6,  // 10: control.v1.StackPlan.objects:type_name -> control.v1.PlannedObject
+	27, // 11: control.v1.PlannedObject.object:type_name -> cluster.v1.ObjectRef
+	28, // 12: control.v1.PlannedObject.action:type_name -> cluster.v1.ObjectChange.Action
+	7,  // 13: control.v1.PlannedObject.fields:type_name -> control.v1.FieldChange
+	7,  // 14: control.v1.PlannedObject.drift:type_name -> control.v1.FieldChange
+	29, // 15: control.v1.PlannedObject.slots:type_name -> control.v1.PlannedSlot
+	10, // 16: control.v1.ListStacksResponse.stacks:type_name -> control.v1.StackView
+	30, // 17: control.v1.StackView.stack:type_name -> cluster.v1.Stack
+	10, // 18: control.v1.GetStackResponse.stack:type_name -> control.v1.StackView
+	31, // 19: control.v1.GetStackResponse.services:type_name -> control.v1.ServiceView
+	23, // 20: control.v1.GetStackResponse.objects:type_name -> cluster.v1.ObjectSet
+	13, // 21: control.v1.GetStackResponse.progress:type_name -> control.v1.RevisionProgress
+	25, // 22: control.v1.GetStackSourceResponse.source:type_name -> cluster.v1.StackSource
+	0,  // 23: control.v1.RollbackStackRequest.on_drift:type_name -> control.v1.OnDrift
+	5,  // 24: control.v1.RollbackStackResponse.plan:type_name -> control.v1.StackPlan
+	31, // 25: control.v1.RestartStackResponse.services:type_name -> control.v1.ServiceView
+	27, // 26: control.v1.RemoveStackResponse.removed:type_name -> cluster.v1.ObjectRef
+	2,  // 27: control.v1.StackService.Apply:input_type -> control.v1.ApplyRequest
+	8,  // 28: control.v1.StackService.ListStacks:input_type -> control.v1.ListStacksRequest
+	11, // 29: control.v1.StackService.GetStack:input_type -> control.v1.GetStackRequest
+	14, // 30: control.v1.StackService.GetStackSource:input_type -> control.v1.GetStackSourceRequest
+	16, // 31: control.v1.StackService.RollbackStack:input_type -> control.v1.RollbackStackRequest
+	18, // 32: control.v1.StackService.RestartStack:input_type -> control.v1.RestartStackRequest
+	20, // 33: control.v1.StackService.RemoveStack:input_type -> control.v1.RemoveStackRequest
+	4,  // 34: control.v1.StackService.Apply:output_type -> control.v1.ApplyResponse
+	9,  // 35: control.v1.StackService.ListStacks:output_type -> control.v1.ListStacksResponse
+	12, // 36: control.v1.StackService.GetStack:output_type -> control.v1.GetStackResponse
+	15, // 37: control.v1.StackService.GetStackSource:output_type -> control.v1.GetStackSourceResponse
+	17, // 38: control.v1.StackService.RollbackStack:output_type -> control.v1.RollbackStackResponse
+	19, // 39: control.v1.StackService.RestartStack:output_type -> control.v1.RestartStackResponse
+	21, // 40: control.v1.StackService.RemoveStack:output_type -> control.v1.RemoveStackResponse
+	34, // [34:41] is the sub-list for method output_type
+	27, // [27:34] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_stack_proto_init() }
@@ -1575,8 +1830,8 @@ func file_control_v1_stack_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_stack_proto_rawDesc), len(file_control_v1_stack_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   19,
+			NumEnums:      2,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -150,6 +150,7 @@ type Change struct {
 	//	*Change_SetJobStatus
 	//	*Change_PauseService
 	//	*Change_AutoscaleService
+	//	*Change_ClearPrerequisites
 	//	*Change_CreateTask
 	//	*Change_AssignTask
 	//	*Change_SetDesired
@@ -422,6 +423,15 @@ func (x *Change) GetAutoscaleService() *AutoscaleService {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_AutoscaleService); ok {
 			return x.AutoscaleService
+		}
+	}
+	return nil
+}
+
+func (x *Change) GetClearPrerequisites() *ClearPrerequisites {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_ClearPrerequisites); ok {
+			return x.ClearPrerequisites
 		}
 	}
 	return nil
@@ -929,6 +939,10 @@ type Change_AutoscaleService struct {
 	AutoscaleService *AutoscaleService `protobuf:"bytes,37,opt,name=autoscale_service,json=autoscaleService,proto3,oneof"`
 }
 
+type Change_ClearPrerequisites struct {
+	ClearPrerequisites *ClearPrerequisites `protobuf:"bytes,600,opt,name=clear_prerequisites,json=clearPrerequisites,proto3,oneof"`
+}
+
 type Change_CreateTask struct {
 	CreateTask *CreateTask `protobuf:"bytes,11,opt,name=create_task,json=createTask,proto3,oneof"`
 }
@@ -1155,6 +1169,8 @@ func (*Change_SetJobStatus) isChange_Kind() {}
 func (*Change_PauseService) isChange_Kind() {}
 
 func (*Change_AutoscaleService) isChange_Kind() {}
+
+func (*Change_ClearPrerequisites) isChange_Kind() {}
 
 func (*Change_CreateTask) isChange_Kind() {}
 
@@ -3784,7 +3800,9 @@ type PutService struct {
 	// ignore_guards becomes UpdateStatus.ignore_guards of the rollout that this change starts, if any.
 	IgnoreGuards bool `protobuf:"varint,52,opt,name=ignore_guards,json=ignoreGuards,proto3" json:"ignore_guards,omitempty"`
 	// follows is set for a rollback that follows the failure of another service.
-	Follows       *FollowedFailure `protobuf:"bytes,60,opt,name=follows,proto3" json:"follows,omitempty"`
+	Follows *FollowedFailure `protobuf:"bytes,60,opt,name=follows,proto3" json:"follows,omitempty"`
+	// image_group becomes the name of Service.image_group.
+	ImageGroup    string `protobuf:"bytes,170,opt,name=image_group,json=imageGroup,proto3" json:"image_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3917,6 +3935,66 @@ func (x *PutService) GetFollows() *FollowedFailure {
 	return nil
 }
 
+func (x *PutService) GetImageGroup() string {
+	if x != nil {
+		return x.ImageGroup
+	}
+	return ""
+}
+
+// ClearPrerequisites lets a service's new version start. It is skipped if a later deploy has replaced the prerequisites.
+type ClearPrerequisites struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
+	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ClearPrerequisites) Reset() {
+	*x = ClearPrerequisites{}
+	mi := &file_raft_v1_command_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ClearPrerequisites) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ClearPrerequisites) ProtoMessage() {}
+
+func (x *ClearPrerequisites) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ClearPrerequisites.ProtoReflect.Descriptor instead.
+func (*ClearPrerequisites) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *ClearPrerequisites) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
+}
+
+func (x *ClearPrerequisites) GetSince() uint64 {
+	if x != nil {
+		return x.Since
+	}
+	return 0
+}
+
 // FollowedFailure is the failure of an image update in one of the services that moved together.
 type FollowedFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3928,7 +4006,7 @@ type FollowedFailure struct {
 
 func (x *FollowedFailure) Reset() {
 	*x = FollowedFailure{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +4018,7 @@ func (x *FollowedFailure) String() string {
 func (*FollowedFailure) ProtoMessage() {}
 
 func (x *FollowedFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +4031,7 @@ func (x *FollowedFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowedFailure.ProtoReflect.Descriptor instead.
 func (*FollowedFailure) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *FollowedFailure) GetStarted() bool {
@@ -3975,7 +4053,7 @@ type SetImageChecks struct {
 
 func (x *SetImageChecks) Reset() {
 	*x = SetImageChecks{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3987,7 +4065,7 @@ func (x *SetImageChecks) String() string {
 func (*SetImageChecks) ProtoMessage() {}
 
 func (x *SetImageChecks) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4000,7 +4078,7 @@ func (x *SetImageChecks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImageChecks.ProtoReflect.Descriptor instead.
 func (*SetImageChecks) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetImageChecks) GetServiceId() string {
@@ -4037,7 +4115,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4127,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4140,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DeleteService) GetId() string {
@@ -4091,7 +4169,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4103,7 +4181,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4116,7 +4194,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *PauseService) GetId() string {
@@ -4156,7 +4234,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4168,7 +4246,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4181,7 +4259,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -4231,7 +4309,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4243,7 +4321,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4256,7 +4334,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -4299,7 +4377,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4311,7 +4389,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4324,7 +4402,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -4395,7 +4473,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4407,7 +4485,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4420,7 +4498,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -4477,14 +4555,18 @@ type ChangeStack struct {
 	// source replaces the source of the current revision.
 	Source *v12.StackSource `protobuf:"bytes,70,opt,name=source,proto3" json:"source,omitempty"`
 	// inputs replaces the inputs of the current revision.
-	Inputs        *v12.StackInputs `protobuf:"bytes,90,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	Inputs *v12.StackInputs `protobuf:"bytes,90,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	// prerequisites replace those of the services, keyed by service ID. An empty list removes them.
+	Prerequisites map[string]*v12.Prerequisites `protobuf:"bytes,170,rep,name=prerequisites,proto3" json:"prerequisites,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// idle_jobs are service IDs. The change fails with a conflict if one of these jobs has a task at work.
+	IdleJobs      []string `protobuf:"bytes,171,rep,name=idle_jobs,json=idleJobs,proto3" json:"idle_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4496,7 +4578,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4509,7 +4591,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -4659,6 +4741,20 @@ func (x *ChangeStack) GetInputs() *v12.StackInputs {
 	return nil
 }
 
+func (x *ChangeStack) GetPrerequisites() map[string]*v12.Prerequisites {
+	if x != nil {
+		return x.Prerequisites
+	}
+	return nil
+}
+
+func (x *ChangeStack) GetIdleJobs() []string {
+	if x != nil {
+		return x.IdleJobs
+	}
+	return nil
+}
+
 // WriteVolatile writes a Kubernetes Lease or Event. It leaves the stack's documents_version unchanged.
 type WriteVolatile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -4674,7 +4770,7 @@ type WriteVolatile struct {
 
 func (x *WriteVolatile) Reset() {
 	*x = WriteVolatile{}
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4782,7 @@ func (x *WriteVolatile) String() string {
 func (*WriteVolatile) ProtoMessage() {}
 
 func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4795,7 @@ func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteVolatile.ProtoReflect.Descriptor instead.
 func (*WriteVolatile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WriteVolatile) GetDocument() *v12.Document {
@@ -4735,7 +4831,7 @@ type PutBalancer struct {
 
 func (x *PutBalancer) Reset() {
 	*x = PutBalancer{}
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4747,7 +4843,7 @@ func (x *PutBalancer) String() string {
 func (*PutBalancer) ProtoMessage() {}
 
 func (x *PutBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4760,7 +4856,7 @@ func (x *PutBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
 func (*PutBalancer) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *PutBalancer) GetId() string {
@@ -4788,7 +4884,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4800,7 +4896,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4813,7 +4909,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SweepStack) GetName() string {
@@ -4833,7 +4929,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4845,7 +4941,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4858,7 +4954,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -4884,7 +4980,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4896,7 +4992,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4909,7 +5005,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AssignTask) GetId() string {
@@ -4954,7 +5050,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[59]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4966,7 +5062,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[59]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4979,7 +5075,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -5021,7 +5117,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[60]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5033,7 +5129,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[60]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5046,7 +5142,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -5075,7 +5171,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[61]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5087,7 +5183,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[61]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5100,7 +5196,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -5128,7 +5224,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[62]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5140,7 +5236,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[62]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5153,7 +5249,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -5190,7 +5286,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[63]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5202,7 +5298,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[63]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5215,7 +5311,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *SetDesired) GetId() string {
@@ -5272,7 +5368,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[64]
+	mi := &file_raft_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5380,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[64]
+	mi := &file_raft_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5393,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -5324,7 +5420,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[65]
+	mi := &file_raft_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5336,7 +5432,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[65]
+	mi := &file_raft_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5349,7 +5445,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -5369,7 +5465,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[66]
+	mi := &file_raft_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5381,7 +5477,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[66]
+	mi := &file_raft_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5394,7 +5490,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 // CreateReceiver adds a receiver of notifications. It is rejected if the name is in use.
@@ -5408,7 +5504,7 @@ type CreateReceiver struct {
 
 func (x *CreateReceiver) Reset() {
 	*x = CreateReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[67]
+	mi := &file_raft_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5420,7 +5516,7 @@ func (x *CreateReceiver) String() string {
 func (*CreateReceiver) ProtoMessage() {}
 
 func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[67]
+	mi := &file_raft_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5433,7 +5529,7 @@ func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReceiver.ProtoReflect.Descriptor instead.
 func (*CreateReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CreateReceiver) GetSpec() *v12.ReceiverSpec {
@@ -5460,7 +5556,7 @@ type DeleteReceiver struct {
 
 func (x *DeleteReceiver) Reset() {
 	*x = DeleteReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[68]
+	mi := &file_raft_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5472,7 +5568,7 @@ func (x *DeleteReceiver) String() string {
 func (*DeleteReceiver) ProtoMessage() {}
 
 func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[68]
+	mi := &file_raft_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5485,7 +5581,7 @@ func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReceiver.ProtoReflect.Descriptor instead.
 func (*DeleteReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DeleteReceiver) GetName() string {
@@ -5508,7 +5604,7 @@ type QueueNotifications struct {
 
 func (x *QueueNotifications) Reset() {
 	*x = QueueNotifications{}
-	mi := &file_raft_v1_command_proto_msgTypes[69]
+	mi := &file_raft_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5520,7 +5616,7 @@ func (x *QueueNotifications) String() string {
 func (*QueueNotifications) ProtoMessage() {}
 
 func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[69]
+	mi := &file_raft_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5533,7 +5629,7 @@ func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueNotifications.ProtoReflect.Descriptor instead.
 func (*QueueNotifications) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *QueueNotifications) GetReceiver() string {
@@ -5567,7 +5663,7 @@ type RecordDelivery struct {
 
 func (x *RecordDelivery) Reset() {
 	*x = RecordDelivery{}
-	mi := &file_raft_v1_command_proto_msgTypes[70]
+	mi := &file_raft_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5579,7 +5675,7 @@ func (x *RecordDelivery) String() string {
 func (*RecordDelivery) ProtoMessage() {}
 
 func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[70]
+	mi := &file_raft_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5592,7 +5688,7 @@ func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordDelivery.ProtoReflect.Descriptor instead.
 func (*RecordDelivery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RecordDelivery) GetReceiver() string {
@@ -5647,7 +5743,7 @@ type PutSilence struct {
 
 func (x *PutSilence) Reset() {
 	*x = PutSilence{}
-	mi := &file_raft_v1_command_proto_msgTypes[71]
+	mi := &file_raft_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +5755,7 @@ func (x *PutSilence) String() string {
 func (*PutSilence) ProtoMessage() {}
 
 func (x *PutSilence) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[71]
+	mi := &file_raft_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +5768,7 @@ func (x *PutSilence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSilence.ProtoReflect.Descriptor instead.
 func (*PutSilence) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *PutSilence) GetSilence() *v12.Silence {
@@ -5693,7 +5789,7 @@ type DeleteSilence struct {
 
 func (x *DeleteSilence) Reset() {
 	*x = DeleteSilence{}
-	mi := &file_raft_v1_command_proto_msgTypes[72]
+	mi := &file_raft_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5705,7 +5801,7 @@ func (x *DeleteSilence) String() string {
 func (*DeleteSilence) ProtoMessage() {}
 
 func (x *DeleteSilence) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[72]
+	mi := &file_raft_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5718,7 +5814,7 @@ func (x *DeleteSilence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSilence.ProtoReflect.Descriptor instead.
 func (*DeleteSilence) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *DeleteSilence) GetId() string {
@@ -5748,7 +5844,7 @@ type PutVolumeRestores_Item struct {
 
 func (x *PutVolumeRestores_Item) Reset() {
 	*x = PutVolumeRestores_Item{}
-	mi := &file_raft_v1_command_proto_msgTypes[74]
+	mi := &file_raft_v1_command_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5760,7 +5856,7 @@ func (x *PutVolumeRestores_Item) String() string {
 func (*PutVolumeRestores_Item) ProtoMessage() {}
 
 func (x *PutVolumeRestores_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[74]
+	mi := &file_raft_v1_command_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +5908,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xec#\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xc3$\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -5837,7 +5933,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x14set_rebalance_status\x18< \x01(\v2\x1b.raft.v1.SetRebalanceStatusH\x00R\x12setRebalanceStatus\x12=\n" +
 	"\x0eset_job_status\x18# \x01(\v2\x15.raft.v1.SetJobStatusH\x00R\fsetJobStatus\x12<\n" +
 	"\rpause_service\x18$ \x01(\v2\x15.raft.v1.PauseServiceH\x00R\fpauseService\x12H\n" +
-	"\x11autoscale_service\x18% \x01(\v2\x19.raft.v1.AutoscaleServiceH\x00R\x10autoscaleService\x126\n" +
+	"\x11autoscale_service\x18% \x01(\v2\x19.raft.v1.AutoscaleServiceH\x00R\x10autoscaleService\x12U\n" +
+	"\x13clear_prerequisites\x18\xd8\x04 \x01(\v2\x1b.raft.v1.ClearPrerequisitesB\x04\xe0\xf9\x18\aH\x00R\x12clearPrerequisites\x126\n" +
 	"\vcreate_task\x18\v \x01(\v2\x13.raft.v1.CreateTaskH\x00R\n" +
 	"createTask\x126\n" +
 	"\vassign_task\x18\f \x01(\v2\x13.raft.v1.AssignTaskH\x00R\n" +
@@ -6068,7 +6165,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"DeleteNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xd0\x04\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xf8\x04\n" +
 	"\n" +
 	"PutService\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
@@ -6085,7 +6182,13 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x0freplaced_images\x182 \x03(\v2\x19.cluster.v1.ResolvedImageB\x04\xe0\xf9\x18\x05R\x0ereplacedImages\x12 \n" +
 	"\bsnapshot\x183 \x01(\tB\x04\xe0\xf9\x18\x05R\bsnapshot\x12)\n" +
 	"\rignore_guards\x184 \x01(\bB\x04\xe0\xf9\x18\x06R\fignoreGuards\x128\n" +
-	"\afollows\x18< \x01(\v2\x18.raft.v1.FollowedFailureB\x04\xe0\xf9\x18\x06R\afollows\"+\n" +
+	"\afollows\x18< \x01(\v2\x18.raft.v1.FollowedFailureB\x04\xe0\xf9\x18\x06R\afollows\x12&\n" +
+	"\vimage_group\x18\xaa\x01 \x01(\tB\x04\xe0\xf9\x18\aR\n" +
+	"imageGroup\"U\n" +
+	"\x12ClearPrerequisites\x12#\n" +
+	"\n" +
+	"service_id\x18\x01 \x01(\tB\x04\xe0\xf9\x18\aR\tserviceId\x12\x1a\n" +
+	"\x05since\x18\x02 \x01(\x04B\x04\xe0\xf9\x18\aR\x05since\"+\n" +
 	"\x0fFollowedFailure\x12\x18\n" +
 	"\astarted\x18\x01 \x01(\bR\astarted\"y\n" +
 	"\x0eSetImageChecks\x12\x1d\n" +
@@ -6124,7 +6227,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x12SetRebalanceStatus\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x123\n" +
-	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\xb5\v\n" +
+	"\x06status\x18\x02 \x01(\v2\x1b.cluster.v1.RebalanceStatusR\x06status\"\x8c\r\n" +
 	"\vChangeStack\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x127\n" +
@@ -6151,7 +6254,9 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
 	"stop_grace\x182 \x01(\v2\x19.google.protobuf.DurationB\x04\xe0\xf9\x18\x04R\tstopGrace\x125\n" +
 	"\x06source\x18F \x01(\v2\x17.cluster.v1.StackSourceB\x04\xe0\xf9\x18\x05R\x06source\x125\n" +
-	"\x06inputs\x18Z \x01(\v2\x17.cluster.v1.StackInputsB\x04\xe0\xf9\x18\x06R\x06inputs\x1aX\n" +
+	"\x06inputs\x18Z \x01(\v2\x17.cluster.v1.StackInputsB\x04\xe0\xf9\x18\x06R\x06inputs\x12T\n" +
+	"\rprerequisites\x18\xaa\x01 \x03(\v2'.raft.v1.ChangeStack.PrerequisitesEntryB\x04\xe0\xf9\x18\aR\rprerequisites\x12\"\n" +
+	"\tidle_jobs\x18\xab\x01 \x03(\tB\x04\xe0\xf9\x18\aR\bidleJobs\x1aX\n" +
 	"\rPoliciesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x121\n" +
 	"\x05value\x18\x02 \x01(\v2\x1b.cluster.v1.AutoscalePolicyR\x05value:\x028\x01\x1a9\n" +
@@ -6163,7 +6268,10 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\v2\x15.raft.v1.CreateVolumeR\x05value:\x028\x01\x1aY\n" +
 	"\x11TaskMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.TaskMetadataR\x05value:\x028\x01B\x12\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.TaskMetadataR\x05value:\x028\x01\x1a[\n" +
+	"\x12PrerequisitesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12/\n" +
+	"\x05value\x18\x02 \x01(\v2\x19.cluster.v1.PrerequisitesR\x05value:\x028\x01B\x12\n" +
 	"\x10_documents_index\"~\n" +
 	"\rWriteVolatile\x120\n" +
 	"\bdocument\x18\x01 \x01(\v2\x14.cluster.v1.DocumentR\bdocument\x12'\n" +
@@ -6257,7 +6365,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 79)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -6304,112 +6412,115 @@ var (
 		(*NodeVolumes)(nil),              // 42: raft.v1.NodeVolumes
 		(*DeleteNode)(nil),               // 43: raft.v1.DeleteNode
 		(*PutService)(nil),               // 44: raft.v1.PutService
-		(*FollowedFailure)(nil),          // 45: raft.v1.FollowedFailure
-		(*SetImageChecks)(nil),           // 46: raft.v1.SetImageChecks
-		(*DeleteService)(nil),            // 47: raft.v1.DeleteService
-		(*PauseService)(nil),             // 48: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 49: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 50: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 51: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 52: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 53: raft.v1.ChangeStack
-		(*WriteVolatile)(nil),            // 54: raft.v1.WriteVolatile
-		(*PutBalancer)(nil),              // 55: raft.v1.PutBalancer
-		(*SweepStack)(nil),               // 56: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 57: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 58: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 59: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 60: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 61: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 62: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 63: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 64: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 65: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 66: raft.v1.SetClock
-		(*CreateReceiver)(nil),           // 67: raft.v1.CreateReceiver
-		(*DeleteReceiver)(nil),           // 68: raft.v1.DeleteReceiver
-		(*QueueNotifications)(nil),       // 69: raft.v1.QueueNotifications
-		(*RecordDelivery)(nil),           // 70: raft.v1.RecordDelivery
-		(*PutSilence)(nil),               // 71: raft.v1.PutSilence
-		(*DeleteSilence)(nil),            // 72: raft.v1.DeleteSilence
-		nil,                              // 73: raft.v1.UpdateVolume.LabelsEntry
-		(*PutVolumeRestores_Item)(nil),   // 74: raft.v1.PutVolumeRestores.Item
-		nil,                              // 75: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 76: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 77: raft.v1.ChangeStack.SuccessorsEntry
-		nil,                              // 78: raft.v1.ChangeStack.TaskMetadataEntry
-		(*timestamppb.Timestamp)(nil),    // 79: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 80: events.v1.Origin
-		(*v11.Attribution)(nil),          // 81: call.v1.Attribution
-		(*v1.Note)(nil),                  // 82: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 83: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 84: cluster.v1.AddrPool
-		(*v12.TokenKeys)(nil),            // 85: cluster.v1.TokenKeys
-		v12.NodeRole(0),                  // 86: cluster.v1.NodeRole
-		(*v12.JoinToken)(nil),            // 87: cluster.v1.JoinToken
-		(*v12.RootRotation)(nil),         // 88: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 89: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 90: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 91: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 92: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 93: cluster.v1.BackupSpec
-		(*v12.RetentionRecord)(nil),      // 94: cluster.v1.RetentionRecord
-		(*v12.BackupAttempt)(nil),        // 95: cluster.v1.BackupAttempt
-		(*v12.BackupSurvey)(nil),         // 96: cluster.v1.BackupSurvey
-		(*v12.BackupSet)(nil),            // 97: cluster.v1.BackupSet
-		(*v12.RouteKeys)(nil),            // 98: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 99: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 100: cluster.v1.CertificateOrder
-		(*v12.ChallengeRecord)(nil),      // 101: cluster.v1.ChallengeRecord
-		(*v12.Recovery)(nil),             // 102: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 103: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 104: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 105: cluster.v1.VolumePolicy.Availability
-		v12.VolumePolicy_Scope(0),        // 106: cluster.v1.VolumePolicy.Scope
-		(*v12.VolumeStandby)(nil),        // 107: cluster.v1.VolumeStandby
-		(*v12.VolumeMove)(nil),           // 108: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 109: cluster.v1.VolumeMove.Phase
-		(*v12.DataRestore)(nil),          // 110: cluster.v1.DataRestore
-		(*v12.NodeSpec)(nil),             // 111: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 112: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 113: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 114: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 115: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 116: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 117: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 118: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 119: cluster.v1.ResolvedFile
-		(*v12.ImageCheck)(nil),           // 120: cluster.v1.ImageCheck
-		(*v12.AutoscalePolicy)(nil),      // 121: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 122: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 123: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 124: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 125: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 126: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 127: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 128: google.protobuf.Duration
-		(*v12.StackSource)(nil),          // 129: cluster.v1.StackSource
-		(*v12.StackInputs)(nil),          // 130: cluster.v1.StackInputs
-		(*v12.BalancerSpec)(nil),         // 131: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 132: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 133: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 134: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 135: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 136: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 137: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 138: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 139: cluster.v1.Notification
-		(*v12.Silence)(nil),              // 140: cluster.v1.Silence
-		(*v12.VolumeRestore)(nil),        // 141: cluster.v1.VolumeRestore
-		(*v12.TaskMetadata)(nil),         // 142: cluster.v1.TaskMetadata
+		(*ClearPrerequisites)(nil),       // 45: raft.v1.ClearPrerequisites
+		(*FollowedFailure)(nil),          // 46: raft.v1.FollowedFailure
+		(*SetImageChecks)(nil),           // 47: raft.v1.SetImageChecks
+		(*DeleteService)(nil),            // 48: raft.v1.DeleteService
+		(*PauseService)(nil),             // 49: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 50: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 51: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 52: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 53: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 54: raft.v1.ChangeStack
+		(*WriteVolatile)(nil),            // 55: raft.v1.WriteVolatile
+		(*PutBalancer)(nil),              // 56: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 57: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 58: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 59: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 60: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 61: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 62: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 63: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 64: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 65: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 66: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 67: raft.v1.SetClock
+		(*CreateReceiver)(nil),           // 68: raft.v1.CreateReceiver
+		(*DeleteReceiver)(nil),           // 69: raft.v1.DeleteReceiver
+		(*QueueNotifications)(nil),       // 70: raft.v1.QueueNotifications
+		(*RecordDelivery)(nil),           // 71: raft.v1.RecordDelivery
+		(*PutSilence)(nil),               // 72: raft.v1.PutSilence
+		(*DeleteSilence)(nil),            // 73: raft.v1.DeleteSilence
+		nil,                              // 74: raft.v1.UpdateVolume.LabelsEntry
+		(*PutVolumeRestores_Item)(nil),   // 75: raft.v1.PutVolumeRestores.Item
+		nil,                              // 76: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 77: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 78: raft.v1.ChangeStack.SuccessorsEntry
+		nil,                              // 79: raft.v1.ChangeStack.TaskMetadataEntry
+		nil,                              // 80: raft.v1.ChangeStack.PrerequisitesEntry
+		(*timestamppb.Timestamp)(nil),    // 81: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 82: events.v1.Origin
+		(*v11.Attribution)(nil),          // 83: call.v1.Attribution
+		(*v1.Note)(nil),                  // 84: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 85: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 86: cluster.v1.AddrPool
+		(*v12.TokenKeys)(nil),            // 87: cluster.v1.TokenKeys
+		v12.NodeRole(0),                  // 88: cluster.v1.NodeRole
+		(*v12.JoinToken)(nil),            // 89: cluster.v1.JoinToken
+		(*v12.RootRotation)(nil),         // 90: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 91: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 92: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 93: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 94: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 95: cluster.v1.BackupSpec
+		(*v12.RetentionRecord)(nil),      // 96: cluster.v1.RetentionRecord
+		(*v12.BackupAttempt)(nil),        // 97: cluster.v1.BackupAttempt
+		(*v12.BackupSurvey)(nil),         // 98: cluster.v1.BackupSurvey
+		(*v12.BackupSet)(nil),            // 99: cluster.v1.BackupSet
+		(*v12.RouteKeys)(nil),            // 100: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 101: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 102: cluster.v1.CertificateOrder
+		(*v12.ChallengeRecord)(nil),      // 103: cluster.v1.ChallengeRecord
+		(*v12.Recovery)(nil),             // 104: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 105: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 106: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 107: cluster.v1.VolumePolicy.Availability
+		v12.VolumePolicy_Scope(0),        // 108: cluster.v1.VolumePolicy.Scope
+		(*v12.VolumeStandby)(nil),        // 109: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 110: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 111: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 112: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 113: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 114: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 115: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 116: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 117: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 118: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 119: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 120: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 121: cluster.v1.ResolvedFile
+		(*v12.ImageCheck)(nil),           // 122: cluster.v1.ImageCheck
+		(*v12.AutoscalePolicy)(nil),      // 123: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 124: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 125: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 126: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 127: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 128: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 129: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 130: google.protobuf.Duration
+		(*v12.StackSource)(nil),          // 131: cluster.v1.StackSource
+		(*v12.StackInputs)(nil),          // 132: cluster.v1.StackInputs
+		(*v12.BalancerSpec)(nil),         // 133: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 134: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 135: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 136: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 137: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 138: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 139: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 140: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 141: cluster.v1.Notification
+		(*v12.Silence)(nil),              // 142: cluster.v1.Silence
+		(*v12.VolumeRestore)(nil),        // 143: cluster.v1.VolumeRestore
+		(*v12.TaskMetadata)(nil),         // 144: cluster.v1.TaskMetadata
+		(*v12.Prerequisites)(nil),        // 145: cluster.v1.Prerequisites
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	79,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	81,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	80,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	81,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	82,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	83,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	3,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	5,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	4,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -6425,159 +6536,162 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	39,  // 16: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
 	43,  // 17: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
 	44,  // 18: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	47,  // 19: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	51,  // 20: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	52,  // 21: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	50,  // 22: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	48,  // 23: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	49,  // 24: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	57,  // 25: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	58,  // 26: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	63,  // 27: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	64,  // 28: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	65,  // 29: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
-	14,  // 30: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	66,  // 31: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
-	15,  // 32: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
-	16,  // 33: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
-	17,  // 34: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
-	18,  // 35: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
-	19,  // 36: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	59,  // 37: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	60,  // 38: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
-	20,  // 39: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
-	21,  // 40: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
-	26,  // 41: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
-	27,  // 42: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
-	28,  // 43: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	37,  // 44: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
-	29,  // 45: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	31,  // 46: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	32,  // 47: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	35,  // 48: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	30,  // 49: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
-	33,  // 50: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
-	34,  // 51: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
-	36,  // 52: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
-	61,  // 53: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	62,  // 54: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
-	24,  // 55: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
-	25,  // 56: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
-	2,   // 57: raft.v1.Change.set_published_host:type_name -> raft.v1.SetPublishedHost
-	46,  // 58: raft.v1.Change.set_image_checks:type_name -> raft.v1.SetImageChecks
-	53,  // 59: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	56,  // 60: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	54,  // 61: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
-	67,  // 62: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
-	68,  // 63: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
-	69,  // 64: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
-	70,  // 65: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
-	71,  // 66: raft.v1.Change.put_silence:type_name -> raft.v1.PutSilence
-	72,  // 67: raft.v1.Change.delete_silence:type_name -> raft.v1.DeleteSilence
-	22,  // 68: raft.v1.Change.create_backup_key:type_name -> raft.v1.CreateBackupKey
-	23,  // 69: raft.v1.Change.put_backup_set:type_name -> raft.v1.PutBackupSet
-	82,  // 70: raft.v1.Change.note:type_name -> events.v1.Note
-	83,  // 71: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	84,  // 72: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	83,  // 73: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	85,  // 74: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
-	86,  // 75: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	87,  // 76: raft.v1.CreateJoinToken.token:type_name -> cluster.v1.JoinToken
-	83,  // 77: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	88,  // 78: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	89,  // 79: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	90,  // 80: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	91,  // 81: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	92,  // 82: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	93,  // 83: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	94,  // 84: raft.v1.PutBackupSpec.retention:type_name -> cluster.v1.RetentionRecord
-	95,  // 85: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	96,  // 86: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
-	97,  // 87: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
-	98,  // 88: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	99,  // 89: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	100, // 90: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	99,  // 91: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
-	101, // 92: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
-	102, // 93: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	103, // 94: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	104, // 95: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	90,  // 96: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	73,  // 97: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	105, // 98: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	106, // 99: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	107, // 100: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
-	108, // 101: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	109, // 102: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	109, // 103: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	74,  // 104: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
-	110, // 105: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
-	111, // 106: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	86,  // 107: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	112, // 108: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	113, // 109: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	41,  // 110: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	40,  // 111: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	42,  // 112: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	114, // 113: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	115, // 114: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	79,  // 115: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	116, // 116: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	117, // 117: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	118, // 118: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	119, // 119: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	90,  // 120: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	118, // 121: raft.v1.PutService.replaced_images:type_name -> cluster.v1.ResolvedImage
-	45,  // 122: raft.v1.PutService.follows:type_name -> raft.v1.FollowedFailure
-	120, // 123: raft.v1.SetImageChecks.checks:type_name -> cluster.v1.ImageCheck
-	121, // 124: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	122, // 125: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	123, // 126: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	116, // 127: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	118, // 128: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	119, // 129: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	124, // 130: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	125, // 131: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	126, // 132: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	14,  // 133: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	16,  // 134: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	28,  // 135: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	29,  // 136: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	44,  // 137: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	75,  // 138: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	127, // 139: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	55,  // 140: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	76,  // 141: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	77,  // 142: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	78,  // 143: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	128, // 144: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	129, // 145: raft.v1.ChangeStack.source:type_name -> cluster.v1.StackSource
-	130, // 146: raft.v1.ChangeStack.inputs:type_name -> cluster.v1.StackInputs
-	127, // 147: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	131, // 148: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	132, // 149: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	133, // 150: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	134, // 151: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	135, // 152: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	136, // 153: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	128, // 154: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	137, // 155: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	138, // 156: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	139, // 157: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	128, // 158: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	140, // 159: raft.v1.PutSilence.silence:type_name -> cluster.v1.Silence
-	79,  // 160: raft.v1.DeleteSilence.created_at:type_name -> google.protobuf.Timestamp
-	103, // 161: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
-	141, // 162: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
-	141, // 163: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	121, // 164: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	28,  // 165: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	142, // 166: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	167, // [167:167] is the sub-list for method output_type
-	167, // [167:167] is the sub-list for method input_type
-	167, // [167:167] is the sub-list for extension type_name
-	167, // [167:167] is the sub-list for extension extendee
-	0,   // [0:167] is the sub-list for field type_name
+	48,  // 19: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	52,  // 20: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	53,  // 21: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	51,  // 22: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	49,  // 23: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	50,  // 24: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	45,  // 25: raft.v1.Change.clear_prerequisites:type_name -> raft.v1.ClearPrerequisites
+	58,  // 26: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	59,  // 27: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	64,  // 28: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	65,  // 29: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	66,  // 30: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	14,  // 31: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
+	67,  // 32: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	15,  // 33: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
+	16,  // 34: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
+	17,  // 35: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
+	18,  // 36: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
+	19,  // 37: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
+	60,  // 38: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	61,  // 39: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	20,  // 40: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
+	21,  // 41: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
+	26,  // 42: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
+	27,  // 43: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
+	28,  // 44: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
+	37,  // 45: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	29,  // 46: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
+	31,  // 47: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	32,  // 48: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	35,  // 49: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	30,  // 50: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
+	33,  // 51: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
+	34,  // 52: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
+	36,  // 53: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
+	62,  // 54: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	63,  // 55: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	24,  // 56: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
+	25,  // 57: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
+	2,   // 58: raft.v1.Change.set_published_host:type_name -> raft.v1.SetPublishedHost
+	47,  // 59: raft.v1.Change.set_image_checks:type_name -> raft.v1.SetImageChecks
+	54,  // 60: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	57,  // 61: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	55,  // 62: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
+	68,  // 63: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
+	69,  // 64: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
+	70,  // 65: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
+	71,  // 66: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
+	72,  // 67: raft.v1.Change.put_silence:type_name -> raft.v1.PutSilence
+	73,  // 68: raft.v1.Change.delete_silence:type_name -> raft.v1.DeleteSilence
+	22,  // 69: raft.v1.Change.create_backup_key:type_name -> raft.v1.CreateBackupKey
+	23,  // 70: raft.v1.Change.put_backup_set:type_name -> raft.v1.PutBackupSet
+	84,  // 71: raft.v1.Change.note:type_name -> events.v1.Note
+	85,  // 72: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	86,  // 73: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	85,  // 74: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	87,  // 75: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
+	88,  // 76: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	89,  // 77: raft.v1.CreateJoinToken.token:type_name -> cluster.v1.JoinToken
+	85,  // 78: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	90,  // 79: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	91,  // 80: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	92,  // 81: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	93,  // 82: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	94,  // 83: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	95,  // 84: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	96,  // 85: raft.v1.PutBackupSpec.retention:type_name -> cluster.v1.RetentionRecord
+	97,  // 86: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	98,  // 87: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
+	99,  // 88: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
+	100, // 89: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	101, // 90: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	102, // 91: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	101, // 92: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
+	103, // 93: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
+	104, // 94: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	105, // 95: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	106, // 96: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	92,  // 97: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	74,  // 98: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	107, // 99: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	108, // 100: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	109, // 101: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	110, // 102: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	111, // 103: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	111, // 104: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	75,  // 105: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	112, // 106: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	113, // 107: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	88,  // 108: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	114, // 109: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	115, // 110: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	41,  // 111: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	40,  // 112: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	42,  // 113: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	116, // 114: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	117, // 115: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	81,  // 116: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	118, // 117: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	119, // 118: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	120, // 119: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	121, // 120: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	92,  // 121: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	120, // 122: raft.v1.PutService.replaced_images:type_name -> cluster.v1.ResolvedImage
+	46,  // 123: raft.v1.PutService.follows:type_name -> raft.v1.FollowedFailure
+	122, // 124: raft.v1.SetImageChecks.checks:type_name -> cluster.v1.ImageCheck
+	123, // 125: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	124, // 126: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	125, // 127: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	118, // 128: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	120, // 129: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	121, // 130: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	126, // 131: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	127, // 132: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	128, // 133: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	14,  // 134: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	16,  // 135: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	28,  // 136: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	29,  // 137: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	44,  // 138: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	76,  // 139: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	129, // 140: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	56,  // 141: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	77,  // 142: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	78,  // 143: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	79,  // 144: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	130, // 145: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	131, // 146: raft.v1.ChangeStack.source:type_name -> cluster.v1.StackSource
+	132, // 147: raft.v1.ChangeStack.inputs:type_name -> cluster.v1.StackInputs
+	80,  // 148: raft.v1.ChangeStack.prerequisites:type_name -> raft.v1.ChangeStack.PrerequisitesEntry
+	129, // 149: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	133, // 150: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	134, // 151: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	135, // 152: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	136, // 153: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	137, // 154: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	138, // 155: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	130, // 156: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	139, // 157: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	140, // 158: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	141, // 159: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	130, // 160: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	142, // 161: raft.v1.PutSilence.silence:type_name -> cluster.v1.Silence
+	81,  // 162: raft.v1.DeleteSilence.created_at:type_name -> google.protobuf.Timestamp
+	105, // 163: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	143, // 164: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	143, // 165: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	123, // 166: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	28,  // 167: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	144, // 168: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	145, // 169: raft.v1.ChangeStack.PrerequisitesEntry.value:type_name -> cluster.v1.Prerequisites
+	170, // [170:170] is the sub-list for method output_type
+	170, // [170:170] is the sub-list for method input_type
+	170, // [170:170] is the sub-list for extension type_name
+	170, // [170:170] is the sub-list for extension extendee
+	0,   // [0:170] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -6607,6 +6721,7 @@ func file_raft_v1_command_proto_init() {
 		(*Change_SetJobStatus)(nil),
 		(*Change_PauseService)(nil),
 		(*Change_AutoscaleService)(nil),
+		(*Change_ClearPrerequisites)(nil),
 		(*Change_CreateTask)(nil),
 		(*Change_AssignTask)(nil),
 		(*Change_SetDesired)(nil),
@@ -6660,14 +6775,14 @@ func file_raft_v1_command_proto_init() {
 		(*SetVolumeStatus_LeaseExtension)(nil),
 		(*SetVolumeStatus_AwaitedNode)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[53].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[54].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   79,
+			NumMessages:   81,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
-	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/task/listening"
@@ -20,48 +19,25 @@ import (
 type Change int
 
 const (
-	// NewVersion is a spec that has never been rolled out completely.
+	// NewVersion is a version that has not passed, or that was rolled back afterwards.
 	NewVersion Change = iota
 	// Restart replaces the tasks of the last complete rollout with equivalent ones.
 	Restart
-	// Return restores an earlier version, by a rollback or by any other update. No guard stops it.
+	// Return restores an earlier version, by a rollback or by any other update. The port check does not stop it.
 	Return
 )
 
 // ChangeOf classifies a service's current rollout.
 func ChangeOf(svc *clusterpb.Service) Change {
-	if rollout.IsRollback(svc.GetUpdate().GetState()) || restoresTemplate(svc) {
+	switch v := version.Current(svc); {
+	case rollout.IsRollback(svc.GetUpdate().GetState()):
 		return Return
+	case v.IsRestarted():
+		return Restart
+	case v.Kind == version.New:
+		return NewVersion
 	}
-	present, change := rollout.Present(svc), Restart
-	for _, r := range slices.Backward(svc.GetHistory()) {
-		switch {
-		case r.GetSpecVersion() == svc.GetSpecVersion():
-		case !version.Same(r, present):
-			change = Return
-		case !rollout.FellShort(svc, r.GetSpecVersion()):
-			return change
-		}
-	}
-	return NewVersion
-}
-
-// restoresTemplate reports whether a Kubernetes workload has left its pod template for one that was rolled out earlier. The
-// specs may still differ, because the content of a template's Secrets and ConfigMaps gets new revision numbers.
-func restoresTemplate(svc *clusterpb.Service) bool {
-	hash, hasLeft := version.TemplateHash(svc.GetSpec()), false
-	for _, r := range slices.Backward(svc.GetHistory()) {
-		switch {
-		case r.GetSpecVersion() == svc.GetSpecVersion():
-		case version.TemplateHash(r.GetSpec()) != hash:
-			hasLeft = true
-		case !hasLeft:
-			return false
-		case !rollout.FellShort(svc, r.GetSpecVersion()):
-			return true
-		}
-	}
-	return false
+	return Return
 }
 
 // IsRotation reports whether a service's rollout changes nothing but the revisions of its secrets and configs.

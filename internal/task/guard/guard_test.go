@@ -9,7 +9,7 @@ import (
 )
 
 // serviceWith returns a service whose specs have the given images, oldest first. A suffix "!" marks a rollout that did not
-// complete. The letter before a colon is the template hash of a Deployment.
+// complete, and "<" one that was rolled back. The letter before a colon is the template hash of a Deployment.
 func serviceWith(images string) *clusterpb.Service {
 	svc := &clusterpb.Service{Update: &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_UPDATING}}
 	for image := range strings.FieldsSeq(images) {
@@ -17,6 +17,10 @@ func serviceWith(images string) *clusterpb.Service {
 		image, interrupted := strings.CutSuffix(image, "!")
 		if interrupted {
 			r.Outcome = clusterpb.SpecRecord_OUTCOME_INTERRUPTED
+		}
+		image, rolledBack := strings.CutSuffix(image, "<")
+		if rolledBack {
+			r.Outcome = clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
 		}
 		if hash, rest, ok := strings.Cut(image, ":"); ok {
 			r.Spec.Labels = map[string]string{kubename.OwnerLabel: "deployments/web"}
@@ -32,17 +36,25 @@ func serviceWith(images string) *clusterpb.Service {
 
 func TestChangeOf(t *testing.T) {
 	for images, want := range map[string]Change{
-		"v1 v2":               NewVersion,
-		"v1 v2! v2":           NewVersion,
-		"v1 v2! v1 v2":        NewVersion,
-		"v1 v1":               Restart,
-		"v1 v1! v1":           Restart,
-		"v1 v2 v1":            Return,
-		"v1 v2! v1":           Return,
-		"a:v1 b:v1":           Restart,
-		"a:v1 b:v2 a:v3":      Return,
-		"a:v1 b:v2 a:v1 a:v3": NewVersion,
-		"a:v1 a:v2 a:v3":      NewVersion,
+		"v1 v2":                     NewVersion,
+		"v1 v2! v2":                 NewVersion,
+		"v1 v2! v1 v2":              NewVersion,
+		"v1 v1":                     Restart,
+		"v1 v1! v1":                 Restart,
+		"v1 v2 v1":                  Return,
+		"v1 v2! v1":                 Return,
+		"v1 v2< v1 v2":              NewVersion,
+		"v1 v2 v2< v1 v2":           NewVersion,
+		"v1 v2 v1 v2< v1 v2":        NewVersion,
+		"v1 v2 v2< v2 v1 v2":        Return,
+		"v1 v2 v1 v2! v1 v2":        Return,
+		"v1 v2< v1 v1":              Restart,
+		"v1 v2< v1! v1":             Return,
+		"a:v1 b:v2 c:v2< a:v1 b:v2": NewVersion,
+		"a:v1 b:v1":                 Restart,
+		"a:v1 b:v2 a:v3":            Return,
+		"a:v1 b:v2 a:v1 a:v3":       NewVersion,
+		"a:v1 a:v2 a:v3":            NewVersion,
 	} {
 		if got := ChangeOf(serviceWith(images)); got != want {
 			t.Errorf("%s: the change is %d, want %d", images, got, want)

@@ -6,7 +6,6 @@ package undo
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -41,13 +40,7 @@ func Target(svc *clusterpb.Service, number uint64) (*clusterpb.SpecRecord, error
 
 // versionStart returns the index in the history from which all records have the service's current version.
 func versionStart(svc *clusterpb.Service) int {
-	present := rollout.Present(svc)
-	for i, r := range slices.Backward(svc.GetHistory()) {
-		if r.GetSpecVersion() != present.GetSpecVersion() && !version.Same(r, present) {
-			return i + 1
-		}
-	}
-	return 0
+	return len(svc.GetHistory()) + 1 - len(version.Current(svc).Records)
 }
 
 // withoutRestarts returns a copy of the service in which the records from start on belong to the current rollout.
@@ -65,8 +58,7 @@ func withoutRestarts(svc *clusterpb.Service, start int) *clusterpb.Service {
 
 // WasRolledBack reports whether a rollback has brought the service to its current version.
 func WasRolledBack(svc *clusterpb.Service) bool {
-	start := versionStart(svc)
-	return start > 0 && svc.GetHistory()[start-1].GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
+	return version.Current(svc).Kind == version.Rollback
 }
 
 // BeforeRestart returns the record that undoes the service's current rollout if that is only a restart, and nil

@@ -1,4 +1,5 @@
-// Package version tells a new version of a service from a restart, which replaces the tasks with equivalent ones.
+// Package version groups the history of a service into versions. A restart replaces the tasks with equivalent ones, so it
+// starts no version.
 package version
 
 import (

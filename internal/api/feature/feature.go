@@ -98,6 +98,7 @@ const (
 	Releases     = Gate(format.Sixth) // image updates of stacks, kept anonymous volumes and delayed retentions
 
 	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task
+	StackEvidence  = Gate(format.Seventh) // the guards use a stack's routes, and expect the port to which a route moves
 
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 )

@@ -4715,6 +4715,12 @@ type TrafficVerdict struct {
 	// previous_requests and previous_errors are the compared responses of the previous tasks.
 	PreviousRequests uint32 `protobuf:"varint,4,opt,name=previous_requests,json=previousRequests,proto3" json:"previous_requests,omitempty"`
 	PreviousErrors   uint32 `protobuf:"varint,5,opt,name=previous_errors,json=previousErrors,proto3" json:"previous_errors,omitempty"`
+	// route is set if the counts are those of a route to another service of the stack, and is that route's name. The counts
+	// then compare the time since the first new task began to serve with the time before.
+	Route string `protobuf:"bytes,20,opt,name=route,proto3" json:"route,omitempty"`
+	// other_suspects is set with route and FAILED. It names the other services that changed at the same time, and may
+	// have caused the errors too.
+	OtherSuspects []string `protobuf:"bytes,21,rep,name=other_suspects,json=otherSuspects,proto3" json:"other_suspects,omitempty"`
 	// rejected and previous_rejected are the compared responses with a 4xx status that do not count as errors.
 	Rejected         uint32 `protobuf:"varint,6,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	PreviousRejected uint32 `protobuf:"varint,7,opt,name=previous_rejected,json=previousRejected,proto3" json:"previous_rejected,omitempty"`
@@ -4791,6 +4797,20 @@ func (x *TrafficVerdict) GetPreviousErrors() uint32 {
 		return x.PreviousErrors
 	}
 	return 0
+}
+
+func (x *TrafficVerdict) GetRoute() string {
+	if x != nil {
+		return x.Route
+	}
+	return ""
+}
+
+func (x *TrafficVerdict) GetOtherSuspects() []string {
+	if x != nil {
+		return x.OtherSuspects
+	}
+	return nil
 }
 
 func (x *TrafficVerdict) GetRejected() uint32 {
@@ -5635,13 +5655,15 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x16STATE_ROLLBACK_STARTED\x10\x04\x12\x19\n" +
 	"\x15STATE_ROLLBACK_PAUSED\x10\x05\x12\x1c\n" +
 	"\x18STATE_ROLLBACK_COMPLETED\x10\x06\x12\x10\n" +
-	"\fSTATE_CANARY\x10\a\"\x8f\x05\n" +
+	"\fSTATE_CANARY\x10\a\"\xd8\x05\n" +
 	"\x0eTrafficVerdict\x129\n" +
 	"\x06result\x18\x01 \x01(\x0e2!.cluster.v1.TrafficVerdict.ResultR\x06result\x12\x1a\n" +
 	"\brequests\x18\x02 \x01(\rR\brequests\x12\x16\n" +
 	"\x06errors\x18\x03 \x01(\rR\x06errors\x12+\n" +
 	"\x11previous_requests\x18\x04 \x01(\rR\x10previousRequests\x12'\n" +
-	"\x0fprevious_errors\x18\x05 \x01(\rR\x0epreviousErrors\x12 \n" +
+	"\x0fprevious_errors\x18\x05 \x01(\rR\x0epreviousErrors\x12\x1a\n" +
+	"\x05route\x18\x14 \x01(\tB\x04\xe0\xf9\x18\aR\x05route\x12+\n" +
+	"\x0eother_suspects\x18\x15 \x03(\tB\x04\xe0\xf9\x18\aR\rotherSuspects\x12 \n" +
 	"\brejected\x18\x06 \x01(\rB\x04\xe0\xf9\x18\x06R\brejected\x121\n" +
 	"\x11previous_rejected\x18\a \x01(\rB\x04\xe0\xf9\x18\x06R\x10previousRejected\x12;\n" +
 	"\bretry_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\aretryAt\x12E\n" +

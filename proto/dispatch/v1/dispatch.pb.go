@@ -2468,7 +2468,9 @@ type MeshEndpoint struct {
 	ServiceId   string `protobuf:"bytes,6,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	SpecVersion uint64 `protobuf:"varint,7,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// zone is the zone of the task's node. It is set only if the owner has a traffic distribution.
-	Zone          string `protobuf:"bytes,8,opt,name=zone,proto3" json:"zone,omitempty"`
+	Zone string `protobuf:"bytes,8,opt,name=zone,proto3" json:"zone,omitempty"`
+	// protocol replaces the route's protocol. It is set only in a MeshRoute, for a task whose spec has another one.
+	Protocol      *v1.Route_Protocol `protobuf:"varint,9,opt,name=protocol,proto3,enum=cluster.v1.Route_Protocol,oneof" json:"protocol,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2557,6 +2559,13 @@ func (x *MeshEndpoint) GetZone() string {
 		return x.Zone
 	}
 	return ""
+}
+
+func (x *MeshEndpoint) GetProtocol() v1.Route_Protocol {
+	if x != nil && x.Protocol != nil {
+		return *x.Protocol
+	}
+	return v1.Route_Protocol(0)
 }
 
 // MeshService is a service in one of its networks, with the tasks that accept connections in that network. A
@@ -3955,7 +3964,7 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\x06sticky\x18\b \x01(\bR\x06sticky\x12?\n" +
 	"\x0fendpoints_patch\x18\t \x01(\v2\x16.dispatch.v1.ListPatchR\x0eendpointsPatch\x12R\n" +
 	"\x14traffic_distribution\x18\n" +
-	" \x01(\x0e2\x1f.cluster.v1.TrafficDistributionR\x13trafficDistribution\"\xf7\x01\n" +
+	" \x01(\x0e2\x1f.cluster.v1.TrafficDistributionR\x13trafficDistribution\"\xc1\x02\n" +
 	"\fMeshEndpoint\x12\x17\n" +
 	"\atask_id\x18\x01 \x01(\tR\x06taskId\x12\x1c\n" +
 	"\taddresses\x18\x02 \x03(\tR\taddresses\x12\x16\n" +
@@ -3965,7 +3974,9 @@ const file_dispatch_v1_dispatch_proto_rawDesc = "" +
 	"\n" +
 	"service_id\x18\x06 \x01(\tR\tserviceId\x12!\n" +
 	"\fspec_version\x18\a \x01(\x04R\vspecVersion\x12\x12\n" +
-	"\x04zone\x18\b \x01(\tR\x04zone\"\xc8\a\n" +
+	"\x04zone\x18\b \x01(\tR\x04zone\x12;\n" +
+	"\bprotocol\x18\t \x01(\x0e2\x1a.cluster.v1.Route.ProtocolH\x00R\bprotocol\x88\x01\x01B\v\n" +
+	"\t_protocol\"\xc8\a\n" +
 	"\vMeshService\x12\x1d\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tR\tserviceId\x12\x1d\n" +
@@ -4163,9 +4174,10 @@ var (
 		(*v1.Attachment)(nil),          // 56: cluster.v1.Attachment
 		(*timestamppb.Timestamp)(nil),  // 57: google.protobuf.Timestamp
 		v1.Port_Protocol(0),            // 58: cluster.v1.Port.Protocol
-		(*v1.Volume)(nil),              // 59: cluster.v1.Volume
-		(*v1.NodeEndpoint)(nil),        // 60: cluster.v1.NodeEndpoint
-		(*v11.LogOptions)(nil),         // 61: logs.v1.LogOptions
+		v1.Route_Protocol(0),           // 59: cluster.v1.Route.Protocol
+		(*v1.Volume)(nil),              // 60: cluster.v1.Volume
+		(*v1.NodeEndpoint)(nil),        // 61: cluster.v1.NodeEndpoint
+		(*v11.LogOptions)(nil),         // 62: logs.v1.LogOptions
 	}
 )
 
@@ -4227,44 +4239,45 @@ var file_dispatch_v1_dispatch_proto_depIdxs = []int32{
 	32, // 54: dispatch.v1.MeshPort.endpoints:type_name -> dispatch.v1.MeshEndpoint
 	21, // 55: dispatch.v1.MeshPort.endpoints_patch:type_name -> dispatch.v1.ListPatch
 	53, // 56: dispatch.v1.MeshPort.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
-	38, // 57: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
-	39, // 58: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
-	37, // 59: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
-	38, // 60: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
-	35, // 61: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
-	21, // 62: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
-	21, // 63: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
-	21, // 64: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
-	34, // 65: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
-	53, // 66: dispatch.v1.MeshService.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
-	57, // 67: dispatch.v1.MeshService.allocated_at:type_name -> google.protobuf.Timestamp
-	37, // 68: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
-	36, // 69: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
-	58, // 70: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
-	58, // 71: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
-	58, // 72: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
-	46, // 73: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
-	40, // 74: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
-	50, // 75: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
-	50, // 76: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
-	59, // 77: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
-	60, // 78: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
-	57, // 79: dispatch.v1.Settings.rehearsal_started_at:type_name -> google.protobuf.Timestamp
-	50, // 80: dispatch.v1.Settings.dns_linger:type_name -> google.protobuf.Duration
-	61, // 81: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
-	7,  // 82: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
-	2,  // 83: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
-	4,  // 84: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
-	0,  // 85: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
-	8,  // 86: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
-	3,  // 87: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
-	5,  // 88: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
-	1,  // 89: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
-	86, // [86:90] is the sub-list for method output_type
-	82, // [82:86] is the sub-list for method input_type
-	82, // [82:82] is the sub-list for extension type_name
-	82, // [82:82] is the sub-list for extension extendee
-	0,  // [0:82] is the sub-list for field type_name
+	59, // 57: dispatch.v1.MeshEndpoint.protocol:type_name -> cluster.v1.Route.Protocol
+	38, // 58: dispatch.v1.MeshService.endpoints:type_name -> dispatch.v1.ServiceEndpoint
+	39, // 59: dispatch.v1.MeshService.ports:type_name -> dispatch.v1.ServicePort
+	37, // 60: dispatch.v1.MeshService.callers:type_name -> dispatch.v1.MeshCaller
+	38, // 61: dispatch.v1.MeshService.unready:type_name -> dispatch.v1.ServiceEndpoint
+	35, // 62: dispatch.v1.MeshService.balancer:type_name -> dispatch.v1.MeshBalancer
+	21, // 63: dispatch.v1.MeshService.endpoints_patch:type_name -> dispatch.v1.ListPatch
+	21, // 64: dispatch.v1.MeshService.unready_patch:type_name -> dispatch.v1.ListPatch
+	21, // 65: dispatch.v1.MeshService.callers_patch:type_name -> dispatch.v1.ListPatch
+	34, // 66: dispatch.v1.MeshService.task_policies:type_name -> dispatch.v1.MeshTaskPolicy
+	53, // 67: dispatch.v1.MeshService.traffic_distribution:type_name -> cluster.v1.TrafficDistribution
+	57, // 68: dispatch.v1.MeshService.allocated_at:type_name -> google.protobuf.Timestamp
+	37, // 69: dispatch.v1.MeshTaskPolicy.callers:type_name -> dispatch.v1.MeshCaller
+	36, // 70: dispatch.v1.MeshBalancer.ports:type_name -> dispatch.v1.MeshBalancerPort
+	58, // 71: dispatch.v1.MeshBalancerPort.protocol:type_name -> cluster.v1.Port.Protocol
+	58, // 72: dispatch.v1.MeshCaller.protocol:type_name -> cluster.v1.Port.Protocol
+	58, // 73: dispatch.v1.ServicePort.protocol:type_name -> cluster.v1.Port.Protocol
+	46, // 74: dispatch.v1.Network.options:type_name -> dispatch.v1.Network.OptionsEntry
+	40, // 75: dispatch.v1.Settings.networks:type_name -> dispatch.v1.Network
+	50, // 76: dispatch.v1.Settings.heartbeat_period:type_name -> google.protobuf.Duration
+	50, // 77: dispatch.v1.Settings.reconnect_window:type_name -> google.protobuf.Duration
+	60, // 78: dispatch.v1.Settings.volumes:type_name -> cluster.v1.Volume
+	61, // 79: dispatch.v1.Settings.endpoints:type_name -> cluster.v1.NodeEndpoint
+	57, // 80: dispatch.v1.Settings.rehearsal_started_at:type_name -> google.protobuf.Timestamp
+	50, // 81: dispatch.v1.Settings.dns_linger:type_name -> google.protobuf.Duration
+	62, // 82: dispatch.v1.LogSubscription.options:type_name -> logs.v1.LogOptions
+	7,  // 83: dispatch.v1.DispatcherService.Session:input_type -> dispatch.v1.SessionRequest
+	2,  // 84: dispatch.v1.InventoryService.FindImageUsers:input_type -> dispatch.v1.FindImageUsersRequest
+	4,  // 85: dispatch.v1.InventoryService.FindVolumeData:input_type -> dispatch.v1.FindVolumeDataRequest
+	0,  // 86: dispatch.v1.InventoryService.FetchFile:input_type -> dispatch.v1.FetchFileRequest
+	8,  // 87: dispatch.v1.DispatcherService.Session:output_type -> dispatch.v1.SessionResponse
+	3,  // 88: dispatch.v1.InventoryService.FindImageUsers:output_type -> dispatch.v1.FindImageUsersResponse
+	5,  // 89: dispatch.v1.InventoryService.FindVolumeData:output_type -> dispatch.v1.FindVolumeDataResponse
+	1,  // 90: dispatch.v1.InventoryService.FetchFile:output_type -> dispatch.v1.FetchFileResponse
+	87, // [87:91] is the sub-list for method output_type
+	83, // [83:87] is the sub-list for method input_type
+	83, // [83:83] is the sub-list for extension type_name
+	83, // [83:83] is the sub-list for extension extendee
+	0,  // [0:83] is the sub-list for field type_name
 }
 
 func init() { file_dispatch_v1_dispatch_proto_init() }
@@ -4290,6 +4303,7 @@ func file_dispatch_v1_dispatch_proto_init() {
 		(*SessionResponse_Heartbeat)(nil),
 		(*SessionResponse_Logs)(nil),
 	}
+	file_dispatch_v1_dispatch_proto_msgTypes[32].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -22,6 +22,20 @@ func Program(ctx context.Context, cacheDir, ref, goPackage string) (string, erro
 
 // Server is [Program] for an image that exposes the given TCP ports.
 func Server(ctx context.Context, cacheDir, ref, goPackage string, ports ...int) (string, error) {
+	return withBinary(ctx, cacheDir, goPackage, func(binary string) (string, error) {
+		return executable(cacheDir, ref, binary, ports, nil)
+	})
+}
+
+// Release is [Server] for an image that has its reference as a label, so that each tag has its own digest.
+func Release(ctx context.Context, cacheDir, ref, goPackage string, ports ...int) (string, error) {
+	return withBinary(ctx, cacheDir, goPackage, func(binary string) (string, error) {
+		return executable(cacheDir, ref, binary, ports, map[string]string{"org.opencontainers.image.ref.name": ref})
+	})
+}
+
+// withBinary builds a Go package in a temporary directory, and returns the archive that packBinary creates from it.
+func withBinary(ctx context.Context, cacheDir, goPackage string, packBinary func(string) (string, error)) (string, error) {
 	if err := os.MkdirAll(cacheDir, 0o755); err != nil {
 		return "", err
 	}
@@ -32,18 +46,18 @@ func Server(ctx context.Context, cacheDir, ref, goPackage string, ports ...int) 
 	defer os.RemoveAll(work)
 	binary := filepath.Join(work, path.Base(goPackage))
 	if err := build(ctx, binary, goPackage); err != nil {
-		return "", fmt.Errorf("pack %s: %w", ref, err)
+		return "", fmt.Errorf("pack %s: %w", goPackage, err)
 	}
-	return executable(cacheDir, ref, binary, ports)
+	return packBinary(binary)
 }
 
 // Executable is [Program] for a static binary that is already built. It must be the only file in its
 // directory.
 func Executable(cacheDir, ref, binary string) (string, error) {
-	return executable(cacheDir, ref, binary, nil)
+	return executable(cacheDir, ref, binary, nil, nil)
 }
 
-func executable(cacheDir, ref, binary string, ports []int) (string, error) {
+func executable(cacheDir, ref, binary string, ports []int, labels map[string]string) (string, error) {
 	sum, err := digest(binary)
 	if err != nil {
 		return "", err
@@ -52,6 +66,7 @@ func executable(cacheDir, ref, binary string, ports []int) (string, error) {
 		Entrypoint:   []string{"/" + filepath.Base(binary)},
 		Env:          []string{binPath},
 		ExposedPorts: make(map[string]struct{}),
+		Labels:       labels,
 	}}
 	for _, port := range ports {
 		image.Config.ExposedPorts[fmt.Sprint(port, "/tcp")] = struct{}{}

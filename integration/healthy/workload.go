@@ -74,7 +74,29 @@ type Version struct {
 	Lifetime time.Duration
 	// Shutdown is the time for which the program keeps running after the stop signal.
 	Shutdown time.Duration
+
+	// The other fields apply to the services of a whole stack.
+
+	// Peers are TCP addresses to which the program connects every second, as a worker does to its queue.
+	Peers []string
+	// Migrates creates SchemaFile at the end of the lifetime.
+	Migrates bool
+	// AwaitsSchema opens no port until SchemaFile exists.
+	AwaitsSchema bool
+	// Death, if set, makes the end of the lifetime a fault.
+	Death Death
 }
+
+// Death is the way in which the program of a bad release dies.
+type Death int
+
+// The kinds of death.
+const (
+	// Crash is an exit with status 1.
+	Crash Death = iota + 1
+	// OutOfMemory uses 512 MiB, and crashes if the kernel does not kill the program.
+	OutOfMemory
+)
 
 // Offered returns each route and port once, without the settings of its clients.
 func (v Version) Offered() (offered []Endpoint) {
@@ -136,6 +158,10 @@ type Listener struct {
 	Paths Statuses
 	// Latency delays each response.
 	Latency time.Duration
+	// Location replaces the login page as the target of redirects.
+	Location string
+	// Upstreams are TCP addresses that each request needs, except on HealthPath. If one is down, the status is 500.
+	Upstreams []string
 }
 
 // Statuses maps paths to HTTP statuses.
@@ -171,6 +197,8 @@ type Endpoint struct {
 	Stale bool
 	// Unused marks an endpoint without clients.
 	Unused bool
+	// Strict marks HTTP clients that count the application's own 4xx and 5xx statuses as failures.
+	Strict bool
 }
 
 // Check is a health or readiness check. A Check without a port is none.
@@ -191,6 +219,10 @@ const (
 	SecretFile = "/run/secrets/app/token"
 	// LockDir is a directory that all replicas share. It may be read-only.
 	LockDir = "/lock"
+	// SchemaFile records that a migration has finished.
+	SchemaFile = LockDir + "/schema"
+	// CheckArgument makes the program exit with 0 immediately, as the health check of a worker without a port.
+	CheckArgument = "check"
 	// DataDir is where the volume is mounted.
 	DataDir = "/data"
 	// IdentityHeader has the Identity in each HTTP or gRPC response after the warm-up. TCP and UDP send it as the payload.

@@ -45,9 +45,15 @@ func (s server) serveHTTP(listener net.Listener) error {
 
 // ServeHTTP responds as the application does after its warm-up.
 func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != healthy.HealthPath {
+		if err := connect(r.Context(), s.Upstreams); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+	}
 	w.Header().Set(healthy.IdentityHeader, s.identity)
 	if status, ok := s.Paths[r.URL.Path]; ok {
-		respond(w, status)
+		s.respond(w, status)
 		return
 	}
 	switch r.URL.Path {
@@ -60,13 +66,13 @@ func (s server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		sendMessages(w, r)
 	default:
 		wait.Sleep(r.Context(), s.Latency)
-		respond(w, cmp.Or(s.Status, http.StatusOK))
+		s.respond(w, cmp.Or(s.Status, http.StatusOK))
 	}
 }
 
-func respond(w http.ResponseWriter, status int) {
+func (s server) respond(w http.ResponseWriter, status int) {
 	if status >= http.StatusMultipleChoices && status < http.StatusBadRequest {
-		w.Header().Set("Location", loginPath)
+		w.Header().Set("Location", cmp.Or(s.Location, loginPath))
 	}
 	w.WriteHeader(status)
 }

@@ -25,6 +25,9 @@ import (
 )
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == healthy.CheckArgument {
+		return
+	}
 	if err := run(); err != nil {
 		fmt.Fprintln(os.Stderr, "healthyserver:", err)
 		os.Exit(1)
@@ -45,6 +48,10 @@ func run() error {
 	if err := writeData(); err != nil {
 		return err
 	}
+	if version.AwaitsSchema && !awaitSchema(ctx) {
+		return nil
+	}
+	go pollPeers(ctx, version.Peers)
 	failed := make(chan error)
 	for _, listener := range version.Listeners {
 		s := server{listener, healthy.Identity(os.Getenv(healthy.NumberVariable), string(secret))}
@@ -58,6 +65,7 @@ func run() error {
 	case err := <-failed:
 		return err
 	case <-expired:
+		return expire(version)
 	case <-ctx.Done():
 		time.Sleep(version.Shutdown)
 	}

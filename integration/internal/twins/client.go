@@ -132,3 +132,14 @@ func (c *client) longestOutage(since time.Time) (longest outage) {
 	}
 	return longest
 }
+
+// failures counts the finished probes that started at the given time or later, and those that have failed.
+func (c *client) failures(since time.Time) (failed, total int) {
+	samples := c.since(since)
+	for _, s := range samples {
+		if s.err != nil {
+			failed++
+		}
+	}
+	return failed, len(samples)
+}

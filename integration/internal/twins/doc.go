@@ -11,5 +11,7 @@
 // The drain moves the tasks of all workloads at once. Its tolerance therefore includes the application's start time, and
 // the outage of a workload that sets stop-first is not compared.
 //
+// [CompareReleases] runs only the update, for stacks of several services, and includes bad releases.
+//
 // MUSTER_WORKLOADS selects the workloads whose names match a regular expression.
 package twins

@@ -121,6 +121,10 @@ func (to target) get(ctx context.Context, path string, report reporter) {
 		return
 	}
 	defer response.Body.Close()
+	if to.Strict && response.StatusCode >= http.StatusBadRequest {
+		report("", fmt.Errorf("the status is %s", response.Status))
+		return
+	}
 	report(identityOf(response))
 	_, _ = io.Copy(io.Discard, response.Body) // a stream ends with its task, or with the context
 }

@@ -12,6 +12,12 @@ import (
 	"github.com/muster/muster/integration/healthy"
 )
 
+const (
+	checkTiming = "start_period: 1m, start_interval: 1s"
+	// guardsOff is the entry of x-muster that a twin has in each service.
+	guardsOff = "update_config: {traffic_check: false}"
+)
+
 // stackDeployer deploys a Compose file with one service.
 type stackDeployer struct{ *deployment }
 
@@ -20,12 +26,17 @@ func (d stackDeployer) scale(ctx context.Context) error  { return d.update(ctx) 
 func (d stackDeployer) rotate(ctx context.Context) error { return d.update(ctx) }
 
 func (d stackDeployer) update(ctx context.Context) error {
-	for name, content := range map[string]string{"compose.yaml": d.composeFile(), "token": strconv.Itoa(d.secret)} {
-		if err := os.WriteFile(filepath.Join(d.dir, name), []byte(content), 0o600); err != nil {
+	return d.deployFiles(ctx, map[string]string{"compose.yaml": d.composeFile(), "token": strconv.Itoa(d.secret)})
+}
+
+// deployFiles writes compose.yaml and the files that it references, and deploys them.
+func (d stackDeployer) deployFiles(ctx context.Context, files map[string]string, flags ...string) error {
+	for name, content := range files {
+		if err := os.WriteFile(filepath.Join(d.dir, name), []byte(content), 0o644); err != nil {
 			return err
 		}
 	}
-	return d.muster(ctx, "stack", "deploy", "-c", filepath.Join(d.dir, "compose.yaml"), d.id)
+	return d.muster(ctx, append([]string{"stack", "deploy", "-c", filepath.Join(d.dir, "compose.yaml"), d.id}, flags...)...)
 }
 
 func (d stackDeployer) restart(ctx context.Context) error {
@@ -53,7 +64,6 @@ func (d stackDeployer) composeFile() string {
 		when(d.needsLock(), "'"+d.dir+":"+healthy.LockDir+":ro'"), when(d.Volume, "'data:"+healthy.DataDir+"'"))
 	check := d.version().Check
 	kind, target := checkTarget(check)
-	const timing = "start_period: 1m, start_interval: 1s"
 	hasHealthCheck := check.Port != 0 && !check.Readiness
 	settings := slices.Concat(
 		when(d.Order != "", "order: "+d.Order), when(d.RollsBack, "failure_action: rollback"),
@@ -71,11 +81,11 @@ func (d stackDeployer) composeFile() string {
 			"    ports: " + list(ports),
 			"    volumes: " + list(mounts),
 		},
-		when(hasHealthCheck, "    healthcheck: {"+timing+"}"),
+		when(hasHealthCheck, "    healthcheck: {"+checkTiming+"}"),
 		[]string{"    x-muster:", "      routes: " + list(routes)},
 		when(hasHealthCheck, fmt.Sprintf("      healthcheck: {%s: '%s'}", kind, target)),
-		when(check.Readiness, fmt.Sprintf("      readiness: {%s: '%s', %s}", kind, target, timing)),
-		when(!d.guarded, "      update_config: {traffic_check: false}"),
+		when(check.Readiness, fmt.Sprintf("      readiness: {%s: '%s', %s}", kind, target, checkTiming)),
+		when(!d.guarded, "      "+guardsOff),
 		[]string{"    deploy:"},
 		when(d.replicas == 0, "      mode: global"),
 		when(d.replicas > 0, "      replicas: "+strconv.Itoa(d.replicas)),

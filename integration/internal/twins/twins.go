@@ -101,7 +101,7 @@ func selectWorkloads(t *testing.T, table []healthy.Workload) []healthy.Workload 
 		t.Fatalf("MUSTER_WORKLOADS: %v", err)
 	}
 	isOmitted := func(w healthy.Workload) bool { return !names.MatchString(w.Name) }
-	if len(slices.DeleteFunc(slices.Concat(healthy.Workloads(), healthy.Changes()), isOmitted)) == 0 {
+	if len(slices.DeleteFunc(slices.Concat(healthy.Workloads(), healthy.Changes(), table), isOmitted)) == 0 {
 		t.Fatalf("no workload matches %q", pattern)
 	}
 	selected := slices.DeleteFunc(table, isOmitted)

@@ -97,6 +97,8 @@ const (
 	NarrowGuards = Gate(format.Sixth) // overrides, warm-ups, used ports and checked rollbacks
 	Releases     = Gate(format.Sixth) // image updates of stacks, kept anonymous volumes and delayed retentions
 
+	OrderedDeploys = Gate(format.Seventh) // prerequisites and image groups
+
 	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task
 	StackEvidence  = Gate(format.Seventh) // the guards use a stack's routes, and expect the port to which a route moves
 

@@ -153,6 +153,8 @@ const (
 	// IGNORE_GUARDS turns off the port check and the traffic check for the current rollout, and resumes it if it is
 	// paused. After an automatic rollback, it starts the failed update again.
 	ControlRolloutRequest_ACTION_IGNORE_GUARDS ControlRolloutRequest_Action = 8
+	// IGNORE_ORDER ends the wait of the service's new version for its prerequisites.
+	ControlRolloutRequest_ACTION_IGNORE_ORDER ControlRolloutRequest_Action = 9
 )
 
 // Enum value maps for ControlRolloutRequest_Action.
@@ -167,6 +169,7 @@ var (
 		6: "ACTION_UPDATE_IMAGES",
 		7: "ACTION_RETRY_IMAGES",
 		8: "ACTION_IGNORE_GUARDS",
+		9: "ACTION_IGNORE_ORDER",
 	}
 	ControlRolloutRequest_Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED":   0,
@@ -178,6 +181,7 @@ var (
 		"ACTION_UPDATE_IMAGES": 6,
 		"ACTION_RETRY_IMAGES":  7,
 		"ACTION_IGNORE_GUARDS": 8,
+		"ACTION_IGNORE_ORDER":  9,
 	}
 )
 
@@ -2318,10 +2322,10 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x17RollbackServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xd6\x02\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xef\x02\n" +
 	"\x15ControlRolloutRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12F\n" +
-	"\x06action\x18\x02 \x01(\x0e2(.control.v1.ControlRolloutRequest.ActionB\x04\xe0\xf3\x18\x01R\x06action\"\xd4\x01\n" +
+	"\x06action\x18\x02 \x01(\x0e2(.control.v1.ControlRolloutRequest.ActionB\x04\xe0\xf3\x18\x01R\x06action\"\xed\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_PAUSE\x10\x01\x12\x11\n" +
@@ -2331,7 +2335,8 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x14ACTION_PAUSE_TO_ZERO\x10\x05\x12\x18\n" +
 	"\x14ACTION_UPDATE_IMAGES\x10\x06\x12\x17\n" +
 	"\x13ACTION_RETRY_IMAGES\x10\a\x12\x18\n" +
-	"\x14ACTION_IGNORE_GUARDS\x10\b\"\x90\x01\n" +
+	"\x14ACTION_IGNORE_GUARDS\x10\b\x12\x17\n" +
+	"\x13ACTION_IGNORE_ORDER\x10\t\"\x90\x01\n" +
 	"\x16ControlRolloutResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12+\n" +
 	"\x06others\x18\x14 \x03(\v2\x13.cluster.v1.ServiceR\x06others\x12\x1a\n" +

@@ -1032,8 +1032,8 @@ type RevisionProgress struct {
 	Service string                 `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	// changed is true if the revision gives the service a version that it did not have before.
 	Changed bool `protobuf:"varint,2,opt,name=changed,proto3" json:"changed,omitempty"`
-	// new_tasks counts the started tasks with the revision's version, and previous_tasks those with another one. A job has
-	// one of either, for the version that it ran last.
+	// new_tasks counts the running tasks with the revision's version, and previous_tasks those with another one. For a job,
+	// new_tasks is 1 if that version has started, and previous_tasks is 1 if it has not, or was rolled back.
 	NewTasks      uint32 `protobuf:"varint,3,opt,name=new_tasks,json=newTasks,proto3" json:"new_tasks,omitempty"`
 	PreviousTasks uint32 `protobuf:"varint,4,opt,name=previous_tasks,json=previousTasks,proto3" json:"previous_tasks,omitempty"`
 	// previous_images are the images of the previous tasks, if they differ from the revision's.

@@ -3801,7 +3801,7 @@ type PutService struct {
 	IgnoreGuards bool `protobuf:"varint,52,opt,name=ignore_guards,json=ignoreGuards,proto3" json:"ignore_guards,omitempty"`
 	// follows is set for a rollback that follows the failure of another service.
 	Follows *FollowedFailure `protobuf:"bytes,60,opt,name=follows,proto3" json:"follows,omitempty"`
-	// image_group becomes the name of Service.image_group.
+	// image_group becomes the name of Service.image_group. A rollback leaves the group, unless it repeats the name.
 	ImageGroup    string `protobuf:"bytes,170,opt,name=image_group,json=imageGroup,proto3" json:"image_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3942,11 +3942,12 @@ func (x *PutService) GetImageGroup() string {
 	return ""
 }
 
-// ClearPrerequisites lets a service's new version start. It is skipped if a later deploy has replaced the prerequisites.
+// ClearPrerequisites removes some of a service's prerequisites. It is skipped if a later deploy has replaced them.
 type ClearPrerequisites struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ServiceId     string                 `protobuf:"bytes,1,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	Since         uint64                 `protobuf:"varint,2,opt,name=since,proto3" json:"since,omitempty"`
+	Services      []string               `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3993,6 +3994,13 @@ func (x *ClearPrerequisites) GetSince() uint64 {
 		return x.Since
 	}
 	return 0
+}
+
+func (x *ClearPrerequisites) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
 }
 
 // FollowedFailure is the failure of an image update in one of the services that moved together.
@@ -6184,11 +6192,12 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\rignore_guards\x184 \x01(\bB\x04\xe0\xf9\x18\x06R\fignoreGuards\x128\n" +
 	"\afollows\x18< \x01(\v2\x18.raft.v1.FollowedFailureB\x04\xe0\xf9\x18\x06R\afollows\x12&\n" +
 	"\vimage_group\x18\xaa\x01 \x01(\tB\x04\xe0\xf9\x18\aR\n" +
-	"imageGroup\"U\n" +
+	"imageGroup\"w\n" +
 	"\x12ClearPrerequisites\x12#\n" +
 	"\n" +
 	"service_id\x18\x01 \x01(\tB\x04\xe0\xf9\x18\aR\tserviceId\x12\x1a\n" +
-	"\x05since\x18\x02 \x01(\x04B\x04\xe0\xf9\x18\aR\x05since\"+\n" +
+	"\x05since\x18\x02 \x01(\x04B\x04\xe0\xf9\x18\aR\x05since\x12 \n" +
+	"\bservices\x18\x03 \x03(\tB\x04\xe0\xf9\x18\aR\bservices\"+\n" +
 	"\x0fFollowedFailure\x12\x18\n" +
 	"\astarted\x18\x01 \x01(\bR\astarted\"y\n" +
 	"\x0eSetImageChecks\x12\x1d\n" +

@@ -5,7 +5,8 @@
 // and write, and check that the responses are linearizable. Some faults last about as long as a node's lease, and must
 // not cost a service that starts slowly its last serving task.
 //
-// TestBulkStackSchedules (shop_*test.go) disturbs the image updates of a stack, and checks its rows and versions.
+// TestBulkStackSchedules (shop_*test.go) disturbs the image updates and deploys of a stack. It checks the stack's rows,
+// its versions, and the order of migrations and code.
 //
 // TestBulkOperatorSchedules (operator_*_test.go) acts like the operator of a website and a database: it deploys good and
 // bad releases, loses and adds nodes, takes snapshots and backups, fails over, restores, and lets months pass. After each

@@ -12,7 +12,6 @@ import (
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/rollout"
 )
 
 // shopRows models the programs of the stack shop. The services db and notes acknowledge a row every second. A damaging
@@ -22,8 +21,8 @@ type shopRows struct {
 	last int
 	// orders are the acknowledged rows of db, and notes those of the anonymous volumes.
 	orders, notes []string
-	// damaging and migrated are keyed by the pinned image.
-	damaging, migrated map[string]bool
+	// damaging is keyed by the pinned image.
+	damaging map[string]bool
 	// damagedBy is the image that has deleted rows since the last recovery, or "".
 	damagedBy string
 	violation error
@@ -55,13 +54,7 @@ func (m *shopRows) tick(tr *trial) {
 			case "shop_notes":
 				m.notes = m.insert(m.notes, rowsFile(n, ".tasks/"+c.Task.GetId()+"/0/volume"))
 			case "shop_migrate":
-				m.migrated[image], writers = true, append(writers, image)
-			case "shop_web":
-				// A rollback runs no job.
-				if !m.migrated[image] && !rollout.IsRollback(tr.Service("shop_web").GetUpdate().GetState()) {
-					m.violation = fmt.Errorf("%w: %s", errNotMigrated, image)
-				}
-				m.migrated[image] = true
+				writers = append(writers, image)
 			}
 		}
 	}

@@ -24,14 +24,17 @@ const (
 
 var (
 	errTwoVersions = errors.New("the stack runs two versions of a tag without a finding")
-	errNotMigrated = errors.New("a version started before its migration")
-	errStackDown   = errors.New("a service does not run, and no finding names it")
+	errNotMigrated = errors.New("a version started before its migration had completed")
+
+	errMigrationStopped = errors.New("a running migration was stopped")
+	errDeployIncomplete = errors.New("a deploy exited with 0, and the stack runs two versions")
+	errStackDown        = errors.New("a service does not run, and no finding names it")
 )
 
 // check applies the rules to a repaired cluster. earlier are the database's rows from before the last push.
 func (s *shop) check(earlier []string) error {
 	s.settle()
-	err := errors.Join(s.checkVersions(), s.checkNotes(), s.recoverOrders(earlier))
+	err := errors.Join(s.violation, s.migrations.check(), s.checkVersions(), s.checkNotes(), s.recoverOrders(earlier))
 	if err != nil {
 		return err
 	}
@@ -121,7 +124,7 @@ func (s *shop) recoverOrders(earlier []string) error {
 	tag, _, _ := strings.Cut(culprit, "@")
 	for _, name := range []string{"shop_db", "shop_web", "shop_worker", "shop_migrate"} {
 		if svc := s.Service(name); pod.Pinned(svc.GetImages(), tag) == culprit {
-			s.muster(fmt.Sprintf("service rollback -d --to %d %s", specBefore(svc, tag), name))
+			s.rollBack(fmt.Sprintf("service rollback -d --to %d %s", specBefore(svc, tag), name))
 			s.settle()
 		}
 	}

@@ -29,17 +29,27 @@ const (
 x-follows: &follows {image_updates: {mode: apply, schedule: "@every 30s"}}
 x-reverts: &reverts {failure_action: rollback}
 services:
-  db: {image: "db:1", volumes: ["data:/data"], deploy: {update_config: *reverts}, x-muster: *follows}
-  migrate: {image: "app:1", restart: "no", depends_on: [db], x-muster: {snapshot_before: [data]}}
+  db:
+    image: "db:1"
+    environment: {SETTING: "%[3]d"}
+    volumes: ["data:/data"]
+    deploy: {update_config: *reverts}
+    x-muster: *follows
+  migrate:
+    image: "app:1"
+    environment: {SETTING: "%[4]d"}
+    restart: "no"
+    depends_on: [db]
+    x-muster: {snapshot_before: [data]}
   web:
     image: "app:1"
     depends_on: {migrate: {condition: service_completed_successfully}}
-    environment: {REPLICAS: "%d"}
+    environment: {REPLICAS: "%[1]d", SETTING: "%[4]d"}
     deploy: {replicas: %[1]d, update_config: *reverts}
     x-muster: *follows
-  worker: {image: "app:1", deploy: {update_config: *reverts}}
+  worker: {image: "app:1", environment: {SETTING: "%[4]d"}, deploy: {update_config: *reverts}}
   notes: {image: "notes:1", deploy: {update_config: *reverts}, x-muster: *follows}
-  front: {image: "front:1", environment: {RELEASE: "%d"}}
+  front: {image: "front:1", environment: {RELEASE: "%[2]d"}}
 volumes: {data: {}}`
 )
 
@@ -73,7 +83,12 @@ var (
 type shop struct {
 	*trial
 	rows                      *shopRows
+	migrations                *shopMigrations
 	pushes, deploys, replicas int
+	// dbSetting is a variable of the database, and appSetting one of the services of app:1.
+	dbSetting, appSetting int
+	// violation is the result of the checks that follow a deploy.
+	violation error
 	// latest is the last version that was pushed, and pinned is its reference.
 	latest shopImage
 	pinned string
@@ -87,12 +102,13 @@ type shop struct {
 func withShop(t *testing.T, cfg cluster.Config, f func(*shop)) {
 	t.Helper()
 	withTrial(t, cfg, func(tr *trial) {
-		s := &shop{trial: tr, replicas: 1, rows: &shopRows{damaging: make(map[string]bool), migrated: make(map[string]bool)}}
+		s := &shop{trial: tr, replicas: 1, rows: &shopRows{damaging: make(map[string]bool)}, migrations: newShopMigrations()}
 		var model sync.WaitGroup
-		done := make(chan struct{})
-		model.Go(func() { s.rows.run(tr, done) })
+		ctx, stop := context.WithCancel(tr.ctx)
+		model.Go(func() { s.rows.run(tr, ctx.Done()) })
+		model.Go(func() { s.migrations.run(ctx, tr) })
 		defer model.Wait()
-		defer close(done)
+		defer stop()
 		for tag := range shopFollowers {
 			s.push(shopImage{tag: tag})
 		}
@@ -103,12 +119,19 @@ func withShop(t *testing.T, cfg cluster.Config, f func(*shop)) {
 	})
 }
 
-// muster runs a command with the stack's file as its input, on the leader if there is one. During faults it may fail.
-func (s *shop) muster(line string) cluster.Output {
+// client returns the leader if there is one.
+func (s *shop) client() *cluster.Node {
+	i := slices.IndexFunc(s.nodes, func(n *cluster.Node) bool { return s.Up(n) && n.Faults.Leads() })
+	return s.nodes[max(i, 0)]
+}
+
+func (s *shop) muster(line string) cluster.Output { return s.musterOn(s.client(), line) }
+
+// musterOn runs a command with the stack's file as its input. During faults it may fail.
+func (s *shop) musterOn(n *cluster.Node, line string) cluster.Output {
 	ctx, cancel := context.WithTimeout(s.ctx, recoveryTimeout)
 	defer cancel()
-	i := slices.IndexFunc(s.nodes, func(n *cluster.Node) bool { return s.Up(n) && n.Faults.Leads() })
-	out := s.nodes[max(i, 0)].MusterWith(ctx, fmt.Sprintf(shopStack, s.replicas, s.deploys), strings.Fields(line)...)
+	out := n.MusterWith(ctx, fmt.Sprintf(shopStack, s.replicas, s.deploys, s.dbSetting, s.appSetting), strings.Fields(line)...)
 	s.notef("  muster %s: exit status %d %s", line, out.Status, strings.TrimSpace(out.Err))
 	for _, command := range restoreAdvice.FindAllString(out.Out+out.Err, -1) {
 		if !slices.Contains(s.advice, command) {
@@ -131,7 +154,7 @@ func (s *shop) push(image shopImage) {
 
 // failDownloads scripts the latest version. Its downloads fail unless err is nil.
 func (s *shop) failDownloads(err error) {
-	b := executortest.Behaviour{PrepareDelay: time.Second, PrepareErr: err}
+	b := executortest.Behaviour{PrepareDelay: time.Second, PrepareErr: err, StopCode: stoppedCode}
 	s.Script(s.pinned, b)
 	b.ExitAfter = 3 * time.Second
 	s.ScriptService("shop_migrate", s.pinned, b)
@@ -153,8 +176,11 @@ func (s *shop) faults() []fault {
 		s.replicas = 1 + st.rand.IntN(2)
 		change("stack deploy --detach=true --on-drift overwrite -c - shop")
 	}
-	rollBack := func(step) { change("stack rollback --detach --on-drift overwrite shop") }
-	return append(general, []fault{
+	rollBack := func(step) {
+		s.intervened = true
+		s.rollBack("stack rollback --detach --on-drift overwrite shop")
+	}
+	return slices.Concat(general, s.deployFaults(), []fault{
 		{"power loss of the database", func(step) {
 			for _, n := range s.hostsOf("shop_db") {
 				s.PowerOff(n)
@@ -172,7 +198,7 @@ func (s *shop) faults() []fault {
 		{"restart of a service", func(st step) {
 			change("service update -d --force " + pick(st.rand, []string{"shop_db", "shop_worker", "shop_notes"}))
 		}},
-	}...)
+	})
 }
 
 // release pushes a version, disturbs its rollout, repairs the cluster and checks the rules.
@@ -250,6 +276,21 @@ func TestStackRulesCanFail(t *testing.T) {
 		"no migration": {want: errNotMigrated, sabotage: func(s *shop) {
 			s.push(shopImage{tag: "app:1"})
 			s.muster("service update -q --image app:1 shop_web")
+		}},
+		"worker before the migration": {want: errNotMigrated, sabotage: func(s *shop) {
+			s.push(shopImage{tag: "app:1"})
+			s.muster("service update -q --image app:1 shop_worker")
+		}},
+		"stopped migration": {want: errMigrationStopped, sabotage: func(s *shop) {
+			s.startMigration(shopImage{})
+			time.Sleep(time.Second)
+			for _, task := range s.Tasks("shop_migrate") {
+				s.nodes[0].Runtime.End(task.GetId(), executor.Exit{Code: stoppedCode})
+			}
+		}},
+		"incomplete deploy": {want: errDeployIncomplete, sabotage: func(s *shop) {
+			s.muster("service update -q --env-add SETTING=other shop_worker")
+			s.violation = s.checkDeployed()
 		}},
 		"two versions": {want: errTwoVersions, sabotage: func(s *shop) {
 			s.muster("service update -q --image app:2 shop_worker")

@@ -47,6 +47,29 @@ func RecipeImage(t *testing.T, name, ref string) pack.Image {
 	return image
 }
 
+// ShopBase returns the base image of the recipe "shop". It already has the packages, because the nodes have no internet
+// access.
+func ShopBase() pack.Image {
+	image := pack.Busybox("debian:12-slim")
+	image.Packages = append(image.Packages, "postgresql-client")
+	image.Without = []string{"perl", "libperl"}
+	image.Files = append(image.Files,
+		pack.File{Path: "/usr/local/bin/apt-get", Mode: 0o755, Content: "#!/bin/sh\n"},
+		pack.File{Path: "/usr/local/bin/psql", Mode: 0o755, Content: "#!/bin/sh\nexec /usr/lib/postgresql/*/bin/psql \"$@\"\n"})
+	return image
+}
+
+// PostgresWithClients returns an image that has psql and pg_isready in its PATH, as the official image does.
+func PostgresWithClients(ref string) pack.Image {
+	image := pack.Postgres(ref)
+	image.Config.Env = append(image.Config.Env, "PGHOST=/tmp")
+	for _, name := range []string{"psql", "pg_isready"} {
+		script := "#!/bin/sh\nexec /usr/lib/postgresql/*/bin/" + name + ` "$@"` + "\n"
+		image.Files = append(image.Files, pack.File{Path: "/usr/local/bin/" + name, Mode: 0o755, Content: script})
+	}
+	return image
+}
+
 // FollowRecipe runs the commands of a page that name the test, in a directory of docs/recipes, and returns the output
 // of the last one. The nodes must already have the image. The replacements are pairs of old and new text.
 func FollowRecipe(t *testing.T, node *nodes.Node, page, name string, replacements ...string) (output string) {

@@ -32,17 +32,6 @@ const loginsNeverFailed = `
 	login shop_a:first 2>&1 | grep 'password authentication failed'
 	login shop_b:first 2>&1 | grep 'password authentication failed'`
 
-// postgresWithClients returns an image that has psql and pg_isready in its PATH, as the official image does.
-func postgresWithClients(ref string) pack.Image {
-	image := pack.Postgres(ref)
-	image.Config.Env = append(image.Config.Env, "PGHOST=/tmp")
-	for _, name := range []string{"psql", "pg_isready"} {
-		script := "#!/bin/sh\nexec /usr/lib/postgresql/*/bin/" + name + ` "$@"` + "\n"
-		image.Files = append(image.Files, pack.File{Path: "/usr/local/bin/" + name, Mode: 0o755, Content: script})
-	}
-	return image
-}
-
 // TestGuides runs the blocks that name this test in a shell, on one node per page.
 func TestGuides(t *testing.T) {
 	t.Parallel()
@@ -55,7 +44,7 @@ func TestGuides(t *testing.T) {
 		"guides/integrations.md": {Manager: true, Images: nginx, Clients: "docker29/bin"},
 		"guides/kubernetes.md":   {Manager: true, Images: nginx, Clients: "kube-clients/bin", Configured: true, Then: mergeAgain},
 		"guides/routes.md":       {Manager: true, Images: nginx},
-		"guides/secrets.md":      {Manager: true, Images: []pack.Image{postgresWithClients("postgres:18")}, Then: loginsNeverFailed},
+		"guides/secrets.md":      {Manager: true, Images: []pack.Image{story.PostgresWithClients("postgres:18")}, Then: loginsNeverFailed},
 		"guides/standalone.md":   {Images: append(nginx, busybox)},
 	} {
 		t.Run(filepath.Base(page), func(t *testing.T) {

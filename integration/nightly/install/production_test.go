@@ -23,7 +23,6 @@ import (
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/nodes/servers"
-	"github.com/muster/muster/integration/pack"
 )
 
 // standaloneOverSSH checks that the container commands and Compose also use the laptop's context.
@@ -43,8 +42,8 @@ func TestProduction(t *testing.T) {
 	p := newProduction(t)
 
 	p.follow("swarm init")
-	p.sh("muster image load -i " + peer.Archive(t, postgresWithClients("postgres:17")))
-	p.sh("muster image load -i " + peer.Archive(t, shopBase()))
+	p.sh("muster image load -i " + peer.Archive(t, story.PostgresWithClients("postgres:17")))
+	p.sh("muster image load -i " + peer.Archive(t, story.ShopBase()))
 	story.WantOutput(t, p.sh("muster info"), "Data Path Encrypted: true")
 	p.Must(standaloneOverSSH)
 
@@ -77,17 +76,6 @@ func TestProduction(t *testing.T) {
 	if len(p.blocks) > 0 {
 		t.Errorf("the test does not run %s", p.blocks[0].Commands[0].At)
 	}
-}
-
-// shopBase returns the example's base image. It already has the packages, because the servers have no internet access.
-func shopBase() pack.Image {
-	image := pack.Busybox("debian:12-slim")
-	image.Packages = append(image.Packages, "postgresql-client")
-	image.Without = []string{"perl", "libperl"}
-	image.Files = append(image.Files,
-		pack.File{Path: "/usr/local/bin/apt-get", Mode: 0o755, Content: "#!/bin/sh\n"},
-		pack.File{Path: "/usr/local/bin/psql", Mode: 0o755, Content: "#!/bin/sh\nexec /usr/lib/postgresql/*/bin/psql \"$@\"\n"})
-	return image
 }
 
 // production is a reader of the production guide.

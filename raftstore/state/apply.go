@@ -183,6 +183,9 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return tx.pauseService(k.PauseService)
 	case *raftpb.Change_AutoscaleService:
 		return tx.autoscaleService(k.AutoscaleService)
+	case *raftpb.Change_ClearPrerequisites:
+		tx.clearPrerequisites(k.ClearPrerequisites)
+		return nil
 	case *raftpb.Change_SetJobStatus:
 		return tx.setJobStatus(k.SetJobStatus)
 	case *raftpb.Change_ChangeStack:

@@ -36,6 +36,7 @@ const (
 	serviceByStack
 	serviceByRollbackSecret
 	serviceGlobal
+	serviceWaiting
 )
 
 // KindService is the kind of services.
@@ -56,6 +57,7 @@ func serviceKind() *kind[*clusterpb.Service] {
 			serviceByDependency:     dependencyIndex,
 			serviceByStack:          stackIndex,
 			serviceByRollbackSecret: rollbackSecretIndex,
+			serviceWaiting:          prerequisiteIndex,
 			serviceGlobal: func(s *clusterpb.Service) []string {
 				if !spec.IsGlobal(s.GetSpec()) {
 					return nil
@@ -233,12 +235,24 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 	if svc.GetSpecVersion() == old.GetSpecVersion() {
 		tx.liftGuards(old, svc)
 	}
+	svc.ImageGroup = imageGroupAfter(svc, p)
+	set(tx, &tx.services, svc)
+	tx.recordInOthers(old, svc, p)
+	tx.propagateImages(svc)
+	return nil
+}
+
+// recordInOthers applies the effects of a write to the service's stack and to its dependents.
+func (tx *tx) recordInOthers(old, svc *clusterpb.Service, p *raftpb.PutService) {
 	if p.GetIgnoreGuards() && old.GetUpdate().GetAutomaticRollback() {
 		tx.recordRepeat(old, svc)
 	}
-	set(tx, &tx.services, svc)
-	tx.propagateImages(svc)
-	return nil
+	if p.GetFollows() != nil && old.GetImageGroup().GetSpecVersion() > old.GetImageUpdateVersion() {
+		tx.recordFallback(old, svc)
+	}
+	if p.GetRollback() && spec.IsJob(svc.GetSpec()) && svc.GetSpecVersion() != old.GetSpecVersion() {
+		tx.keepDependentsWaiting(old)
+	}
 }
 
 // withNewSpec returns a copy of old with a new spec and its associated fields. spec_version changes if tasks must be
@@ -274,6 +288,9 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	tx.copyPortRestrictions(old.GetId(), ports)
 	if old.GetSpec() == nil || replacesTasks(old, svc) {
 		svc.SpecVersion = tx.index
+	}
+	if next.GetRollback() && svc.GetSpecVersion() != old.GetSpecVersion() {
+		svc.Prerequisites = nil
 	}
 	svc.RepeatedSpec = svc.GetSpecVersion() == old.GetSpecVersion() && proto.Equal(old.GetSpec(), svc.GetSpec())
 	if old.GetSpec() != nil && !svc.GetRepeatedSpec() {

@@ -115,6 +115,9 @@ func (tx *tx) changeStackObjects(c *raftpb.ChangeStack) error {
 	if old.GetVersion() != c.GetVersion() {
 		return reject(conflict, "stack %s was changed meanwhile", c.GetName())
 	}
+	if err := tx.checkIdleJobs(c); err != nil {
+		return err
+	}
 	tx.removeBalancers(c)
 	files, err := tx.putResources(c)
 	if err != nil {
@@ -126,6 +129,7 @@ func (tx *tx) changeStackObjects(c *raftpb.ChangeStack) error {
 	if err := cmp.Or(tx.propagateStackFiles(c, files), tx.pauseServices(c.GetPaused())); err != nil {
 		return err
 	}
+	tx.orderServices(c)
 	// Update the routes before the sweep removes retired objects, because the sweep keeps any secret that a route uses.
 	if err := tx.updateHosts(); err != nil {
 		return err

@@ -1,0 +1,119 @@
+// Package order decides when a service's new version may start: after its dependencies, and after the prerequisites that
+// a deploy has given it. manager/internal/release/DESIGN.md explains the rules.
+package order
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/muster/muster/internal/protocopy"
+	"github.com/muster/muster/internal/task/version"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/dependency"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+)
+
+// IsFinished reports whether a service has completed its last rollout or run. Canaries that await their promotion count,
+// because only a user can end that state.
+func IsFinished(svc *clusterpb.Service) bool {
+	if svc.GetPrerequisites() != nil {
+		return false
+	}
+	if spec.IsJob(svc.GetSpec()) {
+		state := job.Current(svc.GetJob()).GetState()
+		return state != job.Running && state != job.Failed
+	}
+	state := svc.GetUpdate().GetState()
+	return rollout.IsOver(state) || rollout.AwaitsPromotion(state)
+}
+
+// Met returns the prerequisites of a service that have completed or no longer exist.
+func Met(svc *clusterpb.Service, c dependency.Cluster) []string {
+	return slices.DeleteFunc(slices.Clone(svc.GetPrerequisites().GetServices()), func(name string) bool {
+		other, exists := c.ServiceByName(name)
+		return exists && (!IsFinished(other) || wasRolledBack(other, svc.GetPrerequisites().GetSince()))
+	})
+}
+
+// wasRolledBack reports whether a rollback after a log index has brought a service to its current version.
+func wasRolledBack(svc *clusterpb.Service, since uint64) bool {
+	if svc.GetSpecVersion() <= since {
+		return false
+	}
+	current := version.Current(svc)
+	return current.Kind == version.Rollback && current.First().GetSpecVersion() > since
+}
+
+// Awaited describes a prerequisite that a service waits for, or returns "". It prefers one that has failed.
+func Awaited(svc *clusterpb.Service, c dependency.Cluster) (text string) {
+	met := Met(svc, c)
+	for _, name := range svc.GetPrerequisites().GetServices() {
+		if slices.Contains(met, name) {
+			continue
+		}
+		other, _ := c.ServiceByName(name)
+		if reason := obstacle(other, svc.GetPrerequisites().GetSince()); reason != "" {
+			return WaitingText(name, spec.IsJob(other.GetSpec())) + ": " + reason
+		}
+		text = cmp.Or(text, WaitingText(name, spec.IsJob(other.GetSpec())))
+	}
+	return text
+}
+
+// WaitingText is the result of [Awaited] for a prerequisite that can be met by waiting.
+func WaitingText(name string, isJob bool) string {
+	if isJob {
+		return dependency.WaitingText(&clusterpb.Dependency{Service: name, Condition: dependency.Completed})
+	}
+	return "waiting for " + name + " to be updated"
+}
+
+// obstacle returns the reason why a prerequisite cannot be met by waiting, or "".
+func obstacle(svc *clusterpb.Service, since uint64) string {
+	switch run := job.Current(svc.GetJob()); {
+	case wasRolledBack(svc, since):
+		return "it was rolled back"
+	case svc.GetPausedToZero():
+		return "it is paused"
+	case run.GetState() == job.Failed:
+		return fmt.Sprintf("its run %d failed", run.GetNumber())
+	case rollout.IsPaused(svc.GetUpdate().GetState()):
+		return "its rollout is paused"
+	}
+	return ""
+}
+
+// ForRollout describes what a service's rollout waits for, or returns "". A restart waits for no job.
+func ForRollout(svc *clusterpb.Service, c dependency.Cluster) string {
+	if text := Awaited(svc, c); text != "" {
+		return text
+	}
+	unmet := dependency.UnmetForRollout(svc, c)
+	if unmet == "" || !version.Current(svc).IsRestarted() {
+		return unmet
+	}
+	svc = protocopy.Shallow(svc)
+	svc.Spec = withoutJobs(svc.GetSpec(), c)
+	return dependency.UnmetForRollout(svc, c)
+}
+
+// ForMove describes what a task would wait for if it had to start again with the same version, or returns "".
+func ForMove(s *clusterpb.ServiceSpec, c dependency.Cluster) string {
+	return dependency.Unmet(withoutJobs(s, c), c)
+}
+
+// withoutJobs returns a spec without its dependencies on jobs. A version that has run needs no further run of them.
+func withoutJobs(s *clusterpb.ServiceSpec, c dependency.Cluster) *clusterpb.ServiceSpec {
+	if spec.IsJob(s) { // each of its runs waits
+		return s
+	}
+	s = protocopy.Shallow(s)
+	s.DependsOn = slices.DeleteFunc(slices.Clone(s.GetDependsOn()), func(d *clusterpb.Dependency) bool {
+		other, _ := c.ServiceByName(d.GetService())
+		return spec.IsJob(other.GetSpec())
+	})
+	return s
+}

@@ -72,11 +72,19 @@ func hasFiles(svc, requested *clusterpb.Service) bool {
 }
 
 // predatedBy reports whether the rollout in svc had already stopped before the command started, and is not
-// the command's own. A paused rollout is the command's own if the command requested its spec.
+// the command's own. A paused or waiting rollout is the command's own if the command requested its spec.
 func (g Goal) predatedBy(svc *clusterpb.Service) bool {
 	before, u := g.Before.GetUpdate(), svc.GetUpdate()
-	stopped := rollout.IsOver(before.GetState()) || rollout.IsPaused(before.GetState()) && !g.requestsTasks()
+	isHalted := rollout.IsPaused(before.GetState()) || awaitsOthers(svc)
+	stopped := rollout.IsOver(before.GetState()) || isHalted && !g.requestsTasks()
 	return g.Before != nil && stopped && before.GetState() == u.GetState() && before.GetStartedAt().AsTime().Equal(u.GetStartedAt().AsTime())
+}
+
+// awaitsOthers reports whether a rollout cannot start another slot until other services are ready.
+func awaitsOthers(svc *clusterpb.Service) bool {
+	u := svc.GetUpdate()
+	isBlocked := u.GetBlocked() != "" && len(u.GetProgress()) == 0
+	return rollout.TakesSlots(u.GetState()) && (isBlocked || svc.GetPrerequisites() != nil)
 }
 
 // acceptsAnyTask reports whether tasks count regardless of their spec. That is the case if the command left the spec

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/task/oneoff"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -46,7 +46,7 @@ func unblocked(s *state.State, groups []*group, now time.Time) (ready []*group, 
 // returns the obstacle: the service is blocked, a dependency is unmet, or another task has to stop first. If there is
 // no obstacle, the result's text is empty.
 func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle {
-	unmet, excluded := dependency.Unmet(svc.GetSpec(), s), slot.Exclusion(svc, s.TasksOf(svc.GetId()), s.Node)
+	awaited, excluded := order.ForTasks(svc, s), slot.Exclusion(svc, s.TasksOf(svc.GetId()), s.Node)
 	writers := slices.DeleteFunc(oneoff.Of(s, svc), func(job *clusterpb.Service) bool { return !excludesSource(s, job, svc) })
 	return func(t *clusterpb.Task) Obstacle {
 		if len(writers) > 0 {
@@ -61,7 +61,7 @@ func gate(s *state.State, svc *clusterpb.Service) func(*clusterpb.Task) Obstacle
 		if cause := awaitedImage(s, t); cause != "" {
 			return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: cause}
 		}
-		if unmet != "" && dependency.Gates(t, s.Task) && !isPartOfRollback(s, svc, t) {
+		if unmet := awaited(t); unmet != "" && !isPartOfRollback(s, svc, t) {
 			return Obstacle{Cause: whypb.Cause_CAUSE_DEPENDENCY, Text: unmet}
 		}
 		return Obstacle{Cause: whypb.Cause_CAUSE_STARTING, Text: excluded(t)}

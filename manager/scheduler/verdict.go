@@ -9,11 +9,11 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/device"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -43,7 +43,7 @@ func Explain(s *state.State, svc *clusterpb.Service, now time.Time) []*controlpb
 	}
 	g.tree = c.buildTree(g, func(h *host) bool { return g.rejectionReason(h) == "" })
 	home, waits := c.home(next)
-	waits = cmp.Or(svc.GetSpec().GetBlocked(), dependency.Unmet(svc.GetSpec(), s), waits)
+	waits = cmp.Or(svc.GetSpec().GetBlocked(), order.ForTasks(svc, s)(next), waits)
 	if svc.GetPausedToZero() {
 		waits = "the service is paused"
 	}

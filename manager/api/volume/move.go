@@ -15,11 +15,11 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/oneoff"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -199,7 +199,7 @@ func (m *move) checkRestarts(operation string) error {
 		if kubepod.IsBare(svc) {
 			return errtext.Preconditionf("service %s is a bare Pod, which could not start again after the %s: delete the Pod first", t.GetServiceName(), operation)
 		}
-		if reason := dependency.Unmet(svc.GetSpec(), m.state); reason != "" {
+		if reason := order.ForMove(svc.GetSpec(), m.state); reason != "" {
 			return errtext.Preconditionf("task %s could not start again after the %s: it would be %s", pod.ShortName(t), operation, reason)
 		}
 		for _, name := range names {

@@ -10,10 +10,10 @@ import (
 
 	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/task/inplace"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
@@ -44,7 +44,7 @@ func (p planner) next() []*raftpb.Change {
 	if !rollout.IsOver(p.svc.GetUpdate().GetState()) {
 		return p.end(reasonServiceUpdated)
 	}
-	if reason := dependency.Unmet(p.svc.GetSpec(), p.state); reason != "" && !p.isRestart() {
+	if reason := order.ForMove(p.svc.GetSpec(), p.state); reason != "" && !p.isRestart() {
 		return p.end("a new task would be " + reason)
 	}
 	if p.isRestart() {

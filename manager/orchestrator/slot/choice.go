@@ -65,7 +65,7 @@ func hasKeptOldSpec(svc *clusterpb.Service, s Slot) bool {
 
 // TemplateForNew returns the template for the first task of a new slot, given the existing slots. During a rollout,
 // the template has the last known-good spec, which is also the spec that a rollback restores. There are two exceptions,
-// which apply only if the rollout is neither paused nor in its canary phase (see [rollout.IsHeld]). First, a service
+// which apply only if the rollout has no prerequisites and is not held (see [rollout.IsHeld]). First, a service
 // without slots gets the new spec, because the rollout has nothing to replace. Second, an ordered service gets the new
 // spec, because its rollout would begin with the new slots anyway.
 func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
@@ -73,7 +73,8 @@ func TemplateForNew(svc *clusterpb.Service, slots []Slot) Template {
 		return Current(svc)
 	}
 	state := svc.GetUpdate().GetState()
-	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && !rollout.IsHeld(svc) {
+	mayStart := !rollout.IsHeld(svc) && svc.GetPrerequisites() == nil
+	if rollout.IsOver(state) || rollout.IsRollback(state) || (len(slots) == 0 || spec.IsOrdered(svc.GetSpec())) && mayStart {
 		return Current(svc)
 	}
 	return lastGoodTemplate(svc)

@@ -70,6 +70,10 @@ func (p *planner) complete() {
 	if !p.isFinished() {
 		return
 	}
+	if isEmpty := p.svc.GetSpec().GetReplicated() != nil && spec.Replicas(p.svc.GetSpec()) == 0; isEmpty && p.svc.GetPrerequisites() != nil {
+		p.status.Blocked = p.unmet // until then, a scale-up gets the previous version
+		return
+	}
 	if end := p.bakeEnd(); end.After(p.now) {
 		p.status.BakeEndsAt = timestamppb.New(end)
 		p.wake(end)

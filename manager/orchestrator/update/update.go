@@ -11,12 +11,12 @@ import (
 	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/finding/reachability"
 	"github.com/muster/muster/internal/task/guard"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/internal/task/pacing"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/internal/slotcache"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -57,7 +57,7 @@ func Controller(id func() string, since time.Time) *control.Controller {
 				tasks, omitted = slices.Collect(s.TasksOf(key)), 0
 			}
 			p := newPlanner(svc, tasks, s, id, now)
-			p.omitted, p.since, p.unmet = omitted, since, dependency.UnmetForRollout(svc, s)
+			p.omitted, p.since, p.unmet = omitted, since, order.ForRollout(svc, s)
 			period := clustersize.HeartbeatPeriod(spec.HeartbeatPeriod(s.Cluster().GetSpec()), state.NodeCount(s))
 			p.reportDelay = max(p.reportDelay, nodeReportPeriods*period)
 			p.plan()
@@ -75,6 +75,11 @@ func Controller(id func() string, since time.Time) *control.Controller {
 // keysOf maps a changed object to its services, and to any services that depend on those services, because the
 // rollouts of the dependent services may be waiting for the change.
 func keysOf(s *state.State, ref state.Ref) (keys []string) {
+	if ref.Kind == state.KindService {
+		for svc := range state.WaitingServices(s) {
+			keys = append(keys, svc.GetId())
+		}
+	}
 	for _, id := range control.ServicesOf(s, ref) {
 		keys = append(keys, id)
 		svc, _ := s.Service(id)

@@ -8,11 +8,11 @@ import (
 
 	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
@@ -160,7 +160,7 @@ func (c *Case) rollout() []finding {
 		return nil
 	case rollout.IsOver(s):
 		cause = whypb.Cause_CAUSE_ROLLED_BACK
-	case u.GetBlocked() != "" && dependency.UnmetForRollout(c.service, c.state) != "":
+	case u.GetBlocked() != "" && order.ForRollout(c.service, c.state) != "":
 		cause = whypb.Cause_CAUSE_DEPENDENCY
 	default:
 		cause = whypb.Cause_CAUSE_ROLLING_OUT

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/dependency"
@@ -87,7 +88,10 @@ func isStarting(svc *clusterpb.Service, t *clusterpb.Task, now time.Time) bool {
 	case lifecycle.Pending:
 		// Only the error text shows that a task is waiting for a dependency. If the dependency cannot be met, the text
 		// also has the reason, so it does not match.
-		return slices.ContainsFunc(svc.GetSpec().GetDependsOn(), func(d *clusterpb.Dependency) bool {
+		awaitsPrerequisite := slices.ContainsFunc(svc.GetPrerequisites().GetServices(), func(name string) bool {
+			return status.GetErr() == order.WaitingText(name, true) || status.GetErr() == order.WaitingText(name, false)
+		})
+		return awaitsPrerequisite || slices.ContainsFunc(svc.GetSpec().GetDependsOn(), func(d *clusterpb.Dependency) bool {
 			return status.GetErr() == dependency.WaitingText(d)
 		})
 	default:

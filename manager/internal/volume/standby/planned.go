@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/raftstore/state"
@@ -60,7 +60,7 @@ func (a *Assessment) checkPlanned(s *state.State, tasks []*clusterpb.Task, trigg
 	}
 	for _, t := range tasks {
 		svc, _ := s.Service(t.GetServiceId())
-		if reason := dependency.Unmet(svc.GetSpec(), s); reason != "" && lifecycle.Serving(t) {
+		if reason := order.ForMove(svc.GetSpec(), s); reason != "" && lifecycle.Serving(t) {
 			return fmt.Sprintf("task %s could not start again: it would be %s", pod.ShortName(t), reason)
 		}
 	}

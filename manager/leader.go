@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/manager/internal/certificates"
 	"github.com/muster/muster/manager/internal/dnsrecords"
 	"github.com/muster/muster/manager/internal/joinexpiry"
+	"github.com/muster/muster/manager/internal/release"
 	"github.com/muster/muster/manager/internal/scaledown"
 	"github.com/muster/muster/manager/internal/silences"
 	"github.com/muster/muster/manager/internal/tokens"
@@ -46,8 +47,9 @@ import (
 func controllers(s *state.State, grants *grant.Ledger, measure scaledown.Measure) []*control.Controller {
 	gate := scaledown.NewGate(measure)
 	return []*control.Controller{
-		clock.Controller(), // sets the clock back if the previous leader's clock was ahead
-		runs.Controller(),  // starts and finishes job runs
+		clock.Controller(),   // sets the clock back if the previous leader's clock was ahead
+		runs.Controller(),    // starts and finishes job runs
+		release.Controller(), // lets the next services of a deploy start
 		gate.Fill(fill.ControllerSince(id.New, time.Now())), // fills the slots of services
 		gate.Hold(update.Controller(id.New, time.Now())),    // updates outdated slots
 		restart.Controller(),                                // starts replacements when they are due

@@ -16,6 +16,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	}},
 	{Cause: whypb.Cause_CAUSE_DEPENDENCY, Title: "waiting for a dependency", Verdict: waiting, Remedies: []string{
 		"Diagnose the service that it is waiting for: muster service why SERVICE",
+		"If only the order of a deploy holds it, start it anyway: muster service resume --ignore-order {service}",
 	}},
 	{Cause: whypb.Cause_CAUSE_BLOCKED, Title: "blocked", Severity: SeverityError, Remedies: []string{
 		"Create the missing Kubernetes object, or remove the reference to it. The tasks then start automatically.",
@@ -128,6 +129,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_VERSION_SPLIT, Title: "several versions of one tag", Verdict: verdictOK, Severity: SeverityWarning, Remedies: []string{
 		"See what moved them: muster stack history {stack}",
 		"Move all of them to the latest version: muster stack deploy --update-images {stack}",
+		"Or undo the last deploy: muster stack rollback {stack}",
 	}},
 	{Cause: whypb.Cause_CAUSE_RUN_TOO_LONG, Title: "run too long", Severity: SeverityError, Remedies: []string{
 		readLogs,

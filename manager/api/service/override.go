@@ -43,6 +43,15 @@ func ignoreGuards(st *state.State, svc *clusterpb.Service, now time.Time) (*raft
 	return state.SetUpdateStatus(svc, status), nil
 }
 
+// ignoreOrder returns the change that lets a service's new version start before its prerequisites.
+func ignoreOrder(svc *clusterpb.Service) (*raftpb.Change, error) {
+	if svc.GetPrerequisites() == nil {
+		return nil, errtext.Preconditionf(`service %s waits for no other service of a deploy; to remove a dependency, use "muster service update --depends-on-rm"`,
+			svc.GetSpec().GetName())
+	}
+	return state.ClearPrerequisites(svc, svc.GetPrerequisites().GetServices()), nil
+}
+
 // repeatUpdate returns the change that restores the spec of an update that was rolled back automatically.
 func repeatUpdate(svc *clusterpb.Service) (*raftpb.Change, error) {
 	history := svc.GetHistory()

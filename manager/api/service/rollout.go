@@ -58,6 +58,8 @@ func (s *Server) applyAction(ctx context.Context, ref string, action controlpb.C
 			return state.PauseService(svc, false), nil
 		case action == controlpb.ControlRolloutRequest_ACTION_IGNORE_GUARDS:
 			return ignoreGuards(st, svc, time.Now())
+		case action == controlpb.ControlRolloutRequest_ACTION_IGNORE_ORDER:
+			return ignoreOrder(svc)
 		case action == controlpb.ControlRolloutRequest_ACTION_PAUSE && spec.IsJob(svc.GetSpec()):
 			return nil, fmt.Errorf("job %s has no rollout to pause; --to-zero stops its tasks and its schedule: %w", svc.GetSpec().GetName(), errdefs.ErrFailedPrecondition)
 		}

@@ -172,6 +172,7 @@ func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServi
 		resp.Warnings = undo.ServiceWarnings(svc, earlier, slices.Collect(s.Store.State().Services()))
 		resp.Warnings = append(resp.GetWarnings(), release.ServiceRollbackWarnings(s.Store.State(), svc, earlier)...)
 		next.Rollback, next.Message = true, fmt.Sprintf("rollback to number %d requested by the user", resp.GetTo())
+		resp.Warnings = append(resp.GetWarnings(), takeGroupAlong(ctx, s.Store.State(), svc, next)...)
 		return CheckRollback(ctx, s.Images, s.Store.State(), next)
 	})
 	if err != nil {

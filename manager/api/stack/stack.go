@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/service"
 	"github.com/muster/muster/manager/api/stack/plan"
+	"github.com/muster/muster/manager/internal/release"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
@@ -71,6 +72,11 @@ func (s *Server) GetStack(_ context.Context, r *controlpb.GetStackRequest) (*con
 	resp := &controlpb.GetStackResponse{Services: s.views(st, state.StackServices(st, r.GetStack()))}
 	resp.Stack = view(record, stack.MaxRevisions, resp.GetServices())
 	_, resp.Waiting = state.TrySweep(st, r.GetStack())
+	if r.GetProgress() {
+		resp.Progress = release.Progress(st, record)
+		target, _ := release.RollbackTarget(st, record, 0) // an error means that there is none
+		resp.RollbackTo = target.GetNumber()
+	}
 	if r.GetObjects() {
 		resp.Objects = credential.Redact(plan.MembersOf(st, r.GetStack()).Declaration())
 		for _, declared := range resp.GetObjects().GetFiles() {

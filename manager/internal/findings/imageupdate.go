@@ -43,6 +43,7 @@ func imageFindings(st *state.State) (found []*clusterpb.Finding) {
 		for _, tag := range slices.Sorted(maps.Keys(split)) {
 			found = append(found, splitFinding(name, split[tag]))
 		}
+		found = append(found, leftBehindFinding(st, name)...)
 	}
 	return found
 }
@@ -56,6 +57,22 @@ func splitFinding(stackName string, uses []imageupdate.Image) *clusterpb.Finding
 	f := imageFinding(uses[0], whypb.Cause_CAUSE_VERSION_SPLIT, fmt.Sprintf("stack %s has several versions of %s: %s", stackName, uses[0].Tag(), text.List(versions, maxSplitListed)))
 	f.Remedy = finding.Remedy(f, finding.Args{Stack: stackName})
 	return f
+}
+
+// leftBehindFinding reports a service of a stack that keeps a deploy's image, although others were rolled back from it.
+func leftBehindFinding(st *state.State, stackName string) []*clusterpb.Finding {
+	for _, svc := range state.StackServices(st, stackName) {
+		kept := release.LeftBehind(st, svc)
+		if len(kept) == 0 {
+			continue
+		}
+		i := imageupdate.All(kept[0])[0]
+		f := imageFinding(i, whypb.Cause_CAUSE_VERSION_SPLIT, fmt.Sprintf("stack %s is partly rolled back: %s runs %s, from which %s was rolled back",
+			stackName, kept[0].GetSpec().GetName(), i.Tag(), svc.GetSpec().GetName()))
+		f.Remedy = finding.Remedy(f, finding.Args{Stack: stackName})
+		return []*clusterpb.Finding{f}
+	}
+	return nil
 }
 
 func findingsOfImage(i imageupdate.Image) (found []*clusterpb.Finding) {

@@ -19,10 +19,10 @@ const runPoll = 5 * time.Second
 // aftermath returns the jobs that follow a service's last change: the rollback of the services that moved with it, and
 // the holds and the pruning of its snapshots.
 func (w *Watcher) aftermath(st *state.State, svc *clusterpb.Service) (jobs []job.Job) {
-	if change := release.FollowFailure(st, svc); change != nil {
+	if changes := release.FollowFailure(st, svc); len(changes) > 0 {
 		jobs = append(jobs, job.Job{
 			Queue: "rollback of " + release.StackOf(st, svc),
-			Run:   func(ctx context.Context) error { return w.propose(ctx, change) },
+			Run:   func(ctx context.Context) error { return w.propose(ctx, changes...) },
 		})
 	}
 	if len(svc.GetHeldSnapshots()) > 0 {

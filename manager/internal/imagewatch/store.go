@@ -47,9 +47,9 @@ func (s snapshotStore) ProposeRequest(ctx context.Context, r state.Request, chan
 	return objectID, err
 }
 
-// propose writes a change of the leader's own.
-func (w *Watcher) propose(ctx context.Context, change *raftpb.Change) error {
-	return w.afterSnapshots(ctx, []*raftpb.Change{change}, func() error { return w.cfg.Store.Propose(ctx, change) })
+// propose writes a command of the leader's own.
+func (w *Watcher) propose(ctx context.Context, changes ...*raftpb.Change) error {
+	return w.afterSnapshots(ctx, changes, func() error { return w.cfg.Store.Propose(ctx, changes...) })
 }
 
 // afterSnapshots takes the snapshots that changes need, names them in the changes, and calls write. If the changes are

@@ -1,156 +1,220 @@
 package release
 
 import (
+	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/task/order"
+	"github.com/muster/muster/internal/task/undo"
+	"github.com/muster/muster/internal/task/version"
+	"github.com/muster/muster/internal/volume/anonymous"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// maxRestarts ends the wait for a job whose restart policy would never let its run fail.
-const maxRestarts = 5
+// releaseVersion returns the spec version that a service got when it last moved to a new image with others, by a deploy or
+// an image update. It is 0 if there was none.
+func releaseVersion(svc *clusterpb.Service) uint64 {
+	return max(svc.GetImageUpdateVersion(), svc.GetImageGroup().GetSpecVersion())
+}
 
-// MovedWith returns the other services that took part in the last image update of a service.
+// isDeployed reports whether [releaseVersion] is that of a deploy.
+func isDeployed(svc *clusterpb.Service) bool {
+	return svc.GetImageGroup().GetSpecVersion() > svc.GetImageUpdateVersion()
+}
+
+// MovedWith returns the other services that got their image in a service's last release.
 func MovedWith(st *state.State, svc *clusterpb.Service) []*clusterpb.Service {
-	version := svc.GetImageUpdateVersion()
+	if releaseVersion(svc) == 0 {
+		return nil
+	}
 	return slices.DeleteFunc(state.StackServices(st, StackOf(st, svc)), func(other *clusterpb.Service) bool {
-		return version == 0 || other.GetImageUpdateVersion() != version || other.GetId() == svc.GetId()
+		hasOtherImage := isDeployed(svc) && other.GetImageGroup().GetName() != svc.GetImageGroup().GetName()
+		return releaseVersion(other) != releaseVersion(svc) || hasOtherImage || other.GetId() == svc.GetId()
 	})
 }
 
-// updateRecord returns the spec that rolls out a service's last image update, or nil. A change that interrupts the
-// rollout and keeps the images takes the update over.
-func updateRecord(svc *clusterpb.Service) (found *clusterpb.SpecRecord) {
-	if svc.GetImageUpdateVersion() == 0 {
+// sinceRelease returns a service's versions from its last release on, or nil. A change that interrupts the rollout and keeps
+// the images takes the release over.
+func sinceRelease(svc *clusterpb.Service) []version.Version {
+	if releaseVersion(svc) == 0 {
 		return nil
 	}
-	for _, r := range records(svc) {
-		switch {
-		case r.GetSpecVersion() == svc.GetImageUpdateVersion():
-			found = r
-		case found == nil, r.GetSpecVersion() == found.GetSpecVersion():
-		case rollout.FellShort(svc, found.GetSpecVersion()) && slices.EqualFunc(r.GetImages(), found.GetImages(), samePin):
-			found = r
-		default:
-			return found
-		}
+	all := version.All(svc)
+	i := slices.IndexFunc(all, func(v version.Version) bool {
+		return slices.ContainsFunc(v.Records, func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == releaseVersion(svc) })
+	})
+	if i < 0 {
+		return nil
 	}
-	return found
+	for i+1 < len(all) && all[i].Verdict != version.Passed && haveSameImages(all[i].Last(), all[i+1].First()) {
+		i++
+	}
+	return all[i:]
+}
+
+func haveSameImages(a, b *clusterpb.SpecRecord) bool {
+	return imageIn(a) == imageIn(b) && slices.EqualFunc(a.GetImages(), b.GetImages(), samePin)
 }
 
 func samePin(a, b *clusterpb.ResolvedImage) bool { return a.GetPinned() == b.GetPinned() }
 
-// runsUpdate reports whether the current version of a service is that of an image update.
-func runsUpdate(svc *clusterpb.Service) bool {
-	return updateRecord(svc).GetSpecVersion() == svc.GetSpecVersion()
+// runsRelease reports whether the current version of a service is that of its last release.
+func runsRelease(svc *clusterpb.Service) bool { return len(sinceRelease(svc)) == 1 }
+
+// wasReverted reports whether the versions from [sinceRelease] begin with one that was rolled back.
+func wasReverted(versions []version.Version) bool {
+	return len(versions) > 1 && versions[0].Verdict == version.RolledBack
 }
 
 // AwaitsRun reports whether a job's run for an image update is in progress.
 func AwaitsRun(svc *clusterpb.Service) bool {
 	isOfUpdate := job.Current(svc.GetJob()).GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE
-	return runsUpdate(svc) && RunsAtDeploy(svc.GetSpec()) && isOfUpdate && IsBusy(svc)
+	return isOfUpdate && RunsAtDeploy(svc.GetSpec()) && IsBusy(svc) && !isDeployed(svc) && runsRelease(svc)
 }
 
-// keepsFailing reports whether a task of a job has been restarted maxRestarts times.
-func keepsFailing(st *state.State, svc *clusterpb.Service) bool {
+// hasFailedUpdate reports whether a job has failed in an image update. After a deploy, a failed job rolls nothing back,
+// because the user may only need to repeat the command.
+func hasFailedUpdate(st *state.State, svc *clusterpb.Service) bool {
+	if !AwaitsRun(svc) {
+		return RunsAtDeploy(svc.GetSpec()) && imageupdate.HasFailedRun(svc) && !isDeployed(svc) && runsRelease(svc)
+	}
 	for t := range st.TasksOf(svc.GetId()) {
-		if t.GetSpecVersion() == svc.GetSpecVersion() && max(t.GetRestarted(), t.GetStatus().GetRestarted()) >= maxRestarts {
+		if t.GetSpecVersion() == svc.GetSpecVersion() && order.KeepsFailing(t) {
 			return true
 		}
 	}
 	return false
 }
 
-// revertedUpdate returns the spec of a service's last image update if it was rolled back, or nil.
-func revertedUpdate(svc *clusterpb.Service) *clusterpb.SpecRecord {
-	if r := updateRecord(svc); r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
-		return r
-	}
-	return nil
+func isRollingBack(svc *clusterpb.Service) bool {
+	phase := svc.GetUpdate().GetState()
+	return rollout.IsRollback(phase) && !rollout.IsOver(phase)
 }
 
-// WasRolledBackTogether reports whether a service's last change reverted an image update of several services.
+// WasRolledBackTogether reports whether a service's last change reverted a release, and other services have left it too.
 func WasRolledBackTogether(st *state.State, svc *clusterpb.Service) bool {
-	reverted := revertedUpdate(svc)
-	isLast := reverted != nil && recordBefore(svc, svc.GetSpecVersion()).GetSpecVersion() == reverted.GetSpecVersion()
-	return isLast && len(MovedWith(st, svc)) > 0
+	versions := sinceRelease(svc)
+	isLast := len(versions) == 2 && wasReverted(versions)
+	return isLast && slices.ContainsFunc(MovedWith(st, svc), func(other *clusterpb.Service) bool { return !KeepsRelease(st, other) })
 }
 
-// FollowFailure returns the change that rolls back the rest of an image update that has failed in the given service,
-// or nil if there is nothing to do.
-func FollowFailure(st *state.State, failed *clusterpb.Service) *raftpb.Change {
-	name := failed.GetSpec().GetName()
+// KeepsRelease reports whether a service stays on its release if another one fails. The new version may have migrated the
+// data in its volume, which the previous one could then damage.
+func KeepsRelease(st *state.State, svc *clusterpb.Service) bool {
+	task := svc.GetSpec().GetTask()
+	hasData := !spec.IsJob(svc.GetSpec()) && (spec.HasWritableStorage(task) || anonymous.In(task, svc.GetImages()))
+	return hasData && runsRelease(svc) && imageupdate.HasStarted(svc, st.TasksOf(svc.GetId()))
+}
+
+// Followers returns the rollbacks of the rest of a release that has failed in the given service.
+func Followers(st *state.State, failed *clusterpb.Service) (puts []*raftpb.PutService) {
+	name, versions := failed.GetSpec().GetName(), sinceRelease(failed)
 	var reason string
 	var started bool
-	switch reverted := revertedUpdate(failed); {
-	case reverted != nil:
+	switch {
+	case wasReverted(versions) && isDeployed(failed):
+		reason = "service " + name + " has the same image, and was rolled back"
+	case wasReverted(versions):
 		reason = "service " + name + " was rolled back from the same image update"
-		started = slices.ContainsFunc(imageupdate.Digests(reverted.GetImages()), func(digest string) bool {
+		started = slices.ContainsFunc(imageupdate.Digests(versions[0].Last().GetImages()), func(digest string) bool {
 			return slices.Contains(failed.GetRejectedDigests(), digest)
 		})
-	case runsUpdate(failed) && RunsAtDeploy(failed.GetSpec()) && imageupdate.HasFailedRun(failed), AwaitsRun(failed) && keepsFailing(st, failed):
+	case hasFailedUpdate(st, failed):
 		reason = "job " + name + " failed with the new image"
 	default:
 		return nil
 	}
-	followers := slices.DeleteFunc(append(MovedWith(st, failed), failed), func(svc *clusterpb.Service) bool { return !runsUpdate(svc) })
+	followers := slices.DeleteFunc(append(MovedWith(st, failed), failed), func(svc *clusterpb.Service) bool {
+		return !canRevert(svc) || KeepsRelease(st, svc) || svc != failed && IsAtWork(st, svc)
+	})
 	for _, svc := range followers { // no schedule may repeat a migration
 		started = started || RunsAtDeploy(svc.GetSpec()) && imageupdate.HasStarted(svc, st.TasksOf(svc.GetId()))
 	}
-	var puts []*raftpb.PutService
 	for _, svc := range followers {
-		if back := recordBefore(svc, svc.GetImageUpdateVersion()); back != nil {
-			puts = append(puts, restoreImages(svc, back, reason, started))
-		}
+		put := RestoreBefore(svc, failed)
+		put.Message, put.Follows = reason, &raftpb.FollowedFailure{Started: started}
+		puts = append(puts, put)
 	}
-	if len(puts) == 0 {
+	return puts
+}
+
+// canRevert reports whether a service runs its last release, and still has the spec from before it.
+func canRevert(svc *clusterpb.Service) bool {
+	return runsRelease(svc) && recordBefore(svc, releaseVersion(svc)) != nil
+}
+
+// StillOnRelease returns the services that run the image of a deploy from which svc was rolled back.
+func StillOnRelease(st *state.State, svc *clusterpb.Service) []*clusterpb.Service {
+	if !isDeployed(svc) {
 		return nil
 	}
-	return change(st, puts, clusterpb.StackRevision_CAUSE_IMAGE_ROLLBACK)
+	if versions := sinceRelease(svc); len(versions) != 2 || !wasReverted(versions) {
+		return nil
+	}
+	return slices.DeleteFunc(MovedWith(st, svc), func(other *clusterpb.Service) bool { return !canRevert(other) })
 }
 
-// restoreImages returns a rollback that keeps the changes since the image update, such as the replica count.
-func restoreImages(svc *clusterpb.Service, back *clusterpb.SpecRecord, reason string, started bool) *raftpb.PutService {
+// RestoreBefore returns the rollback with which a service follows the failure of another one.
+func RestoreBefore(svc, failed *clusterpb.Service) *raftpb.PutService {
+	back := recordBefore(svc, releaseVersion(svc))
+	if !isDeployed(svc) {
+		return restoreImages(svc, back)
+	}
+	return restoreSpec(svc, cmp.Or(recordBefore(svc, leftAt(failed, sinceRelease(failed)[1].First())), back))
+}
+
+// FollowFailure returns the changes of one command that performs the rollbacks of [Followers].
+func FollowFailure(st *state.State, failed *clusterpb.Service) (changes []*raftpb.Change) {
+	puts := Followers(st, failed)
+	if len(puts) > 0 && !isDeployed(failed) {
+		return []*raftpb.Change{change(st, puts, clusterpb.StackRevision_CAUSE_IMAGE_ROLLBACK)}
+	}
+	for _, put := range puts { // like any automatic rollback of a deploy, they add no revision
+		changes = append(changes, state.PutService(put))
+	}
+	return changes
+}
+
+// leftAt returns the spec version with which a service left the image that a rollback has restored. That is earlier than its
+// release if the deploy before it had failed too.
+func leftAt(svc *clusterpb.Service, restored *clusterpb.SpecRecord) uint64 {
+	at := releaseVersion(svc)
+	for _, r := range slices.Backward(svc.GetHistory()) {
+		switch {
+		case r.GetSpecVersion() >= releaseVersion(svc):
+		case imageIn(r) == imageIn(restored):
+			return at
+		default:
+			at = r.GetSpecVersion()
+		}
+	}
+	return releaseVersion(svc)
+}
+
+// restoreSpec returns a write of an earlier record, with the current replica count if the service was scaled after its release.
+func restoreSpec(svc *clusterpb.Service, back *clusterpb.SpecRecord) *raftpb.PutService {
+	s := proto.CloneOf(undo.Spec(svc, back))
+	if replicas := spec.Replicas(svc.GetSpec()); replicas != spec.Replicas(version.Current(svc).First().GetSpec()) {
+		spec.SetReplicas(s, replicas)
+	}
+	return &raftpb.PutService{
+		Id: svc.GetId(), Version: svc.GetVersion(), Spec: s, Images: back.GetImages(), Restarts: back.GetRestarts(), Files: back.GetFiles(),
+		Rollback: true,
+	}
+}
+
+// restoreImages returns a write that keeps the changes since an image update, such as the replica count.
+func restoreImages(svc *clusterpb.Service, back *clusterpb.SpecRecord) *raftpb.PutService {
 	s := proto.CloneOf(svc.GetSpec())
 	pod.Main(s.GetTask()).Image = pod.Main(back.GetSpec().GetTask()).GetImage() // a Docker client's TAG@DIGEST
-	return &raftpb.PutService{
-		Id: svc.GetId(), Version: svc.GetVersion(), Spec: s, Images: back.GetImages(), Restarts: svc.GetRestarts(),
-		Rollback: true, Message: reason, Follows: &raftpb.FollowedFailure{Started: started},
-	}
-}
-
-// Split returns the uses of each tag that a stack runs in several versions. It omits the tags of a rollout or run in
-// progress, which ends in one version or in a finding of its own.
-func Split(st *state.State, name string) map[string][]imageupdate.Image {
-	byTag := make(map[string][]imageupdate.Image)
-	for _, svc := range state.StackServices(st, name) {
-		for _, i := range imageupdate.All(svc) {
-			if StackOf(st, svc) != "" && TagOf(i) != "" && i.Running() != "" {
-				byTag[TagOf(i)] = append(byTag[TagOf(i)], i)
-			}
-		}
-	}
-	for tag, uses := range byTag {
-		differs := slices.ContainsFunc(uses, func(i imageupdate.Image) bool { return !isSameVersion(uses, i.Running(), uses[0].Running()) })
-		if !differs || slices.ContainsFunc(uses, isChanging) {
-			delete(byTag, tag)
-		}
-	}
-	return byTag
-}
-
-// isSameVersion reports whether the check of any use has found two digests to be the same image.
-func isSameVersion(uses []imageupdate.Image, a, b string) bool {
-	return slices.ContainsFunc(uses, func(i imageupdate.Image) bool { return i.Same(a, b) })
-}
-
-func isChanging(i imageupdate.Image) bool {
-	return IsBusy(i.Service) && !i.Service.GetPausedToZero()
+	return &raftpb.PutService{Id: svc.GetId(), Version: svc.GetVersion(), Spec: s, Images: back.GetImages(), Restarts: svc.GetRestarts(), Rollback: true}
 }

@@ -1,5 +1,5 @@
-// Package release has the pure rules that make an image update an ordinary release: which services move together, what
-// a deploy may move, and which snapshots match a version. See DESIGN.md.
+// Package release has the pure rules that make a deploy or an image update one release: which services move together and
+// in which order, which follow a rollback, and which snapshots match a version. See DESIGN.md.
 package release
 
 import (
@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -163,7 +164,26 @@ func Update(st *state.State, put *raftpb.PutService, trigger Trigger) (*raftpb.C
 	if err := checkJobs(st, origin, moves); err != nil {
 		return nil, err
 	}
-	return change(st, puts, clusterpb.StackRevision_CAUSE_IMAGE_UPDATE), nil
+	return ordered(st, change(st, puts, clusterpb.StackRevision_CAUSE_IMAGE_UPDATE))
+}
+
+// ordered gives an image update the order of a deploy. It fails if the update would interrupt a job.
+func ordered(st *state.State, update *raftpb.Change) (*raftpb.Change, error) {
+	c := update.GetChangeStack()
+	if c == nil {
+		return update, nil
+	}
+	after, err := raftstore.DryRun(st, update)
+	if err != nil {
+		return nil, err
+	}
+	for _, svc := range InterruptedJobs(st, after, c.GetName()) {
+		if IsAtWork(st, svc) {
+			return nil, errtext.Preconditionf("job %s is running, and needs a service that the update would replace", svc.GetSpec().GetName())
+		}
+	}
+	Order(c, st, after, nil)
+	return update, nil
 }
 
 // needsOwnConsent reports whether a peer has privileges that the user who set origin's image updates may lack.

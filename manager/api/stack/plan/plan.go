@@ -54,6 +54,8 @@ type planner struct {
 	warnings []string
 	// toConfirm repeats the warnings that need a user's confirmation.
 	toConfirm []string
+	// runningJobs must end before the change can be written.
+	runningJobs []string
 	// rejected are the tags that keep their digests because the latest ones were rolled back.
 	rejected []string
 }
@@ -99,10 +101,14 @@ func (p *planner) run(ctx context.Context, images service.Images) (*Plan, error)
 		p.checkDrift, // before registries are queried
 		func() error { return p.resolveImages(ctx, images, services) },
 		func() error { return p.putServices(services) },
+		p.orderServices,
 	} {
 		if err := step(); err != nil {
 			return nil, err
 		}
+	}
+	if len(p.runningJobs) > 0 {
+		return &Plan{Report: &controlpb.StackPlan{Revision: p.base.GetNumber(), Unchanged: true, RunningJobs: p.runningJobs}, After: p.before}, nil
 	}
 	p.pruneResources()
 	return p.finish()

@@ -49,6 +49,8 @@ type Stack struct {
 	// Built maps the full name of each service with a build section to its image. Load does not build the images,
 	// so the caller must check that they exist.
 	Built map[string]string
+	// Builds maps the same names to a key that is equal for the services with one build context and Dockerfile.
+	Builds map[string]string
 	// Exposed maps the full name of each service with an expose section to the lowest TCP port in it.
 	Exposed map[string]uint32
 	// LiteralEnv is a set of KEY=VALUE lines from env files. A line is included if parsing changes its VALUE.

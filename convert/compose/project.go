@@ -52,7 +52,7 @@ func (p *project) translate() *Stack {
 	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))
 	return &Stack{
 		Objects: objects, Built: built, LiteralEnv: p.literalEnv, Warnings: p.Warnings(), UnmountedExternal: unmountedExternal(p, services),
-		Exposed: exposedPorts(p), declarations: p.declarations,
+		Exposed: exposedPorts(p), Builds: buildKeys(p), declarations: p.declarations,
 	}
 }
 

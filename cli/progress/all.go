@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/containerd/errdefs"
 	"golang.org/x/sync/errgroup"
@@ -46,15 +47,21 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 
 	errs, runs := make([]error, len(targets)), make([]func() error, len(targets))
 	dependents := make(map[string][]context.CancelCauseFunc)
+	var followed sync.Map // the names of the services whose wait has not ended
 	for i, t := range targets {
 		own, giveUp := context.WithCancelCause(waiting)
 		defer giveUp(nil)
-		for _, d := range t.Service.GetSpec().GetDependsOn() {
-			if !t.Goal.Rollback && !rollout.IsRollback(t.Service.GetUpdate().GetState()) { // a rollback waits for no dependency
-				dependents[d.GetService()] = append(dependents[d.GetService()], giveUp)
+		if !t.Goal.Rollback && !rollout.IsRollback(t.Service.GetUpdate().GetState()) { // a rollback waits for no dependency
+			for _, name := range awaitedBy(t.Service) {
+				dependents[name] = append(dependents[name], giveUp)
 			}
 		}
-		runs[i] = func() error { return b.follow(own, api, i, t, wait) }
+		name := t.Service.GetSpec().GetName()
+		followed.Store(name, true)
+		runs[i] = func() error {
+			defer followed.Delete(name)
+			return b.follow(own, api, i, t, wait, &followed)
+		}
 	}
 	var group errgroup.Group
 	group.SetLimit(maxFollowed)
@@ -75,11 +82,24 @@ func FollowAll(ctx context.Context, env *command.Env, targets []Target, wait Wai
 	return joinByExitStatus(errs)
 }
 
+// awaitedBy returns the names of the services that must be ready before a service's new version starts.
+func awaitedBy(svc *clusterpb.Service) []string {
+	names := slices.Clone(svc.GetPrerequisites().GetServices())
+	for _, d := range svc.GetSpec().GetDependsOn() {
+		names = append(names, d.GetService())
+	}
+	return names
+}
+
 // follow waits for target number i and shows it on the board.
-func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait Wait) error {
+func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait Wait, followed *sync.Map) error {
 	var outcome strings.Builder
 	f := newFollower(&command.Env{Err: &outcome}, api, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
 	f.stack = t.Stack
+	f.isFollowed = func(name string) bool {
+		_, ok := followed.Load(name)
+		return ok
+	}
 	if wait.Timeout == 0 {
 		f.placementTimeout = placementTimeout
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -103,6 +104,8 @@ type follower struct {
 	placementTimeout time.Duration
 	// beforeRestart is the number of the spec that undoes the rollout, if that is only a restart.
 	beforeRestart uint64
+	// isFollowed reports whether the command is also waiting for another service. It is nil for a single service.
+	isFollowed func(name string) bool
 }
 
 // errTimeout is the cause when a wait times out.
@@ -168,7 +171,8 @@ func (f *follower) show(ctx context.Context) error {
 	if err := f.checkExits(ctx, now); err != nil {
 		return err
 	}
-	busy := f.report.Job && f.report.Running > 0 || f.report.Pending || now.Before(f.report.BakeEndsAt)
+	awaitsTurn := f.isFollowed != nil && slices.ContainsFunc(f.seen.GetService().GetPrerequisites().GetServices(), f.isFollowed)
+	busy := f.report.Job && f.report.Running > 0 || f.report.Pending || now.Before(f.report.BakeEndsAt) || awaitsTurn
 	if f.report.Phase != f.phase || f.report.Headway > f.best || busy {
 		f.phase, f.best, f.bestAt = f.report.Phase, f.report.Headway, now
 	}

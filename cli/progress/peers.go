@@ -116,10 +116,10 @@ func (f *follower) peerTasks(ctx context.Context) ([]*clusterpb.Task, error) {
 	if err != nil {
 		return nil, err
 	}
-	peers := make(map[string]*clusterpb.ServiceSpec)
+	peers := make(map[string]*clusterpb.Service)
 	for _, v := range services {
 		if svc := v.GetService(); svc.GetId() != f.id && isPeer(f.seen.GetService().GetSpec(), svc.GetSpec()) {
-			peers[svc.GetId()] = svc.GetSpec()
+			peers[svc.GetId()] = svc
 		}
 	}
 	if len(peers) == 0 {
@@ -127,7 +127,7 @@ func (f *follower) peerTasks(ctx context.Context) ([]*clusterpb.Task, error) {
 	}
 	tasks, err := client.ListTasks(ctx, f.api.tasks, &controlpb.ListTasksRequest{ServiceIds: slices.Sorted(maps.Keys(peers))})
 	return slices.DeleteFunc(tasks, func(t *clusterpb.Task) bool {
-		isGated := t.GetNodeId() == "" && t.GetAttempt() == 0 && len(peers[t.GetServiceId()].GetDependsOn()) > 0
+		isGated := t.GetNodeId() == "" && t.GetAttempt() == 0 && len(awaitedBy(peers[t.GetServiceId()])) > 0
 		return isGated || lifecycle.ReasonOf(t.GetStatus()) == clusterpb.TaskStatus_REASON_NO_SUITABLE_NODE
 	}), err
 }

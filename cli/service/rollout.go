@@ -52,13 +52,20 @@ Exit status:
 func newResumeCommand(env *command.Env) *cobra.Command {
 	opts := rolloutOptions{action: controlpb.ControlRolloutRequest_ACTION_RESUME}
 	cmd := newRolloutCommand(env, &opts, "resume [OPTIONS] SERVICE", "Resume a paused rollout, or a service paused with --to-zero")
-	var ignoreGuards bool
+	var ignoreGuards, ignoreOrder bool
 	flags.On(cmd.Flags(), &ignoreGuards, "ignore-guards", "",
 		"turn off the port check and the traffic check for this rollout only; also continues a waiting update, and redeploys one that was rolled back")
-	cmd.PreRun = func(*cobra.Command, []string) {
-		if ignoreGuards {
+	flags.On(cmd.Flags(), &ignoreOrder, "ignore-order", "", "start the new version without waiting for the services that its deploy updates first")
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		switch {
+		case ignoreGuards && ignoreOrder:
+			return command.Misusef("--ignore-guards and --ignore-order cannot be combined: run the command once for each")
+		case ignoreGuards:
 			opts.action = controlpb.ControlRolloutRequest_ACTION_IGNORE_GUARDS
+		case ignoreOrder:
+			opts.action = controlpb.ControlRolloutRequest_ACTION_IGNORE_ORDER
 		}
+		return nil
 	}
 	opts.AddFlags(cmd.Flags())
 	return cmd

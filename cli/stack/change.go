@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -53,7 +54,7 @@ func (o *changeOptions) reportAndWait(ctx context.Context, env *command.Env, nam
 	if o.rollback && !o.Quiet {
 		writeRestored(env.Err, plan)
 	}
-	return cmp.Or(o.wait(ctx, env, name, plan), rejectedImages(name, plan))
+	return cmp.Or(o.waitAndSummarize(ctx, env, name, plan), rejectedImages(name, plan))
 }
 
 // rejectedImages fails for a deploy that has left services on an earlier version than their tags.
@@ -64,6 +65,20 @@ func rejectedImages(name string, plan *controlpb.StackPlan) error {
 	return &command.StatusError{Status: command.ExitRolledBack, Err: fmt.Errorf(
 		"stack %s does not run the latest version of %s, which was rolled back: push a fix, or retry it with --update-images",
 		name, stackplan.List(plan.GetRejectedImages()))}
+}
+
+// waitAndSummarize is like wait, and prints what runs where if a deploy has failed.
+func (o *changeOptions) waitAndSummarize(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
+	deadline := time.Now().Add(o.Timeout)
+	err := o.wait(ctx, env, name, plan)
+	if err == nil || o.rollback || ctx.Err() != nil || errdefs.IsUnavailable(err) {
+		return err
+	}
+	if o.Timeout == 0 {
+		deadline = time.Now().Add(rollbackLimit)
+	}
+	reportHalfway(ctx, env, name, deadline)
+	return err
 }
 
 // wait retries what has failed earlier, and waits for the services to converge.
@@ -97,10 +112,14 @@ var errSuperseded = errors.New("superseded")
 func servicesAt(ctx context.Context, env *command.Env, name string, revision uint64) ([]*controlpb.ServiceView, error) {
 	r, err := getStack(ctx, env, name)
 	for _, later := range slices.Backward(r.GetStack().GetStack().GetRevisions()) {
-		movesImages := later.GetCause() == clusterpb.StackRevision_CAUSE_IMAGE_UPDATE || later.GetCause() == clusterpb.StackRevision_CAUSE_IMAGE_ROLLBACK
-		if later.GetNumber() > revision && !movesImages {
+		if later.GetNumber() > revision && !movesImages(later) {
 			return nil, fmt.Errorf("stack %s: revision %d was %w by revision %d while waiting for it", name, revision, errSuperseded, later.GetNumber())
 		}
 	}
 	return r.GetServices(), err
+}
+
+// movesImages reports whether a revision keeps the declaration of the one before it.
+func movesImages(r *clusterpb.StackRevision) bool {
+	return r.GetCause() == clusterpb.StackRevision_CAUSE_IMAGE_UPDATE || r.GetCause() == clusterpb.StackRevision_CAUSE_IMAGE_ROLLBACK
 }

@@ -18,6 +18,8 @@ type deployOptions struct {
 	changeOptions
 	from source
 	yes  bool
+
+	interruptJobs bool
 }
 
 func newDeployCommand(env *command.Env) *cobra.Command {
@@ -34,6 +36,7 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 	opts.from.addFlags(env, cmd)
 	flags.On(cmd.Flags(), &opts.from.build, "build", "", "first build the images of the services that have a build section")
 	flags.On(cmd.Flags(), &opts.yes, "yes", "y", "do not prompt for confirmation")
+	flags.On(cmd.Flags(), &opts.interruptJobs, "interrupt-jobs", "", "do not wait for a running job that the deploy replaces, or whose dependencies it replaces")
 	opts.addFlags(cmd)
 	return cmd
 }
@@ -50,7 +53,7 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if err != nil {
 		return err
 	}
-	request := &controlpb.ApplyRequest{Plan: o.plan, OnDrift: o.onDrift}
+	request := &controlpb.ApplyRequest{Plan: o.plan, OnDrift: o.onDrift, Builds: loaded.Builds}
 	if err := o.from.complete(ctx, env, loaded, request); err != nil {
 		return err
 	}
@@ -60,7 +63,7 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if err != nil {
 		return err
 	}
-	plan, err := apply(ctx, env, loaded, request)
+	plan, err := o.applyAfterJobs(ctx, env, loaded, request)
 	if err != nil {
 		return err
 	}

@@ -22,8 +22,8 @@ func LooksLikeCredential(name, value string) bool {
 	return credentialPattern().MatchString(name + "=" + value)
 }
 
-// Apply sends a deploy. It omits the source if that is too large. It omits the inputs, and then the source, if the
-// managers are too old to accept them.
+// Apply sends a deploy. It omits the source if that is too large. It omits the fields of later releases, newest
+// first, if the managers are too old to accept them.
 func Apply(ctx context.Context, stacks controlpb.StackServiceClient, r *controlpb.ApplyRequest) (*controlpb.ApplyResponse, error) {
 	r = protocopy.Shallow(r)
 	tooLarge := proto.Size(r.GetSource()) > MaxSource
@@ -31,6 +31,10 @@ func Apply(ctx context.Context, stacks controlpb.StackServiceClient, r *controlp
 		r.Source = nil
 	}
 	response, err := stacks.Apply(ctx, r)
+	if hasOrder := len(r.GetBuilds()) > 0 || r.GetOnRunningJob() != 0; hasOrder && text.IsUnknownField(err) {
+		r.Builds, r.OnRunningJob = nil, 0
+		response, err = stacks.Apply(ctx, r)
+	}
 	if r.GetInputs() != nil && text.IsUnknownField(err) {
 		r.Inputs = nil
 		response, err = stacks.Apply(ctx, r)

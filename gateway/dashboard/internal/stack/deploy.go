@@ -99,7 +99,7 @@ func loadForm(ctx context.Context, name string, form url.Values, stored source) 
 // stack's secrets.
 func applyRequest(ctx context.Context, r *ui.Request, name string, form url.Values, loaded *edit) (request *controlpb.ApplyRequest, err error) {
 	request = &controlpb.ApplyRequest{Stack: name, Objects: loaded.Objects, Plan: true, Prune: form.Get("prune") != ""}
-	request.Source, request.KeepContent = loaded.Source, loaded.keepContent
+	request.Source, request.KeepContent, request.Builds = loaded.Source, loaded.keepContent, loaded.Builds
 	if form.Get("pull") != "" {
 		request.Resolve = controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
 	}

@@ -1,0 +1,128 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/wait"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+)
+
+const (
+	// progressPoll is the time between two queries of a stack's progress.
+	progressPoll = 250 * time.Millisecond
+	// rollbackLimit ends the wait for the rollbacks of a failed deploy if the user has set no timeout.
+	rollbackLimit = 15 * time.Minute
+)
+
+func getProgress(ctx context.Context, env *command.Env, name string) (*controlpb.GetStackResponse, error) {
+	stacks, err := connect(env)
+	if err != nil {
+		return nil, err
+	}
+	return stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Progress: true})
+}
+
+// reportHalfway prints what each service runs after a failed deploy. Until the deadline, it first waits for the rollbacks
+// that the failure has caused. It prints nothing if the managers are too old to report that.
+func reportHalfway(ctx context.Context, env *command.Env, name string, deadline time.Time) {
+	r, err := getProgress(ctx, env, name)
+	for err == nil && slices.ContainsFunc(r.GetProgress(), (*controlpb.RevisionProgress).GetRollingBack) && time.Now().Before(deadline) {
+		if !wait.Sleep(ctx, progressPoll) {
+			return
+		}
+		r, err = getProgress(ctx, env, name)
+	}
+	if err == nil && slices.ContainsFunc(r.GetProgress(), isTouched) {
+		writeHalfway(env.Err, name, r)
+	}
+}
+
+// isTouched reports whether the current revision concerns a service.
+func isTouched(p *controlpb.RevisionProgress) bool {
+	return p.GetChanged() || p.GetPending() || p.GetFailed() || p.GetPreviousTasks() > 0
+}
+
+func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) {
+	isUndone, rows := true, []string(nil)
+	for i, p := range r.GetProgress() {
+		view := r.GetServices()[i]
+		isJob := spec.IsJob(view.GetService().GetSpec())
+		isBack := p.GetPreviousTasks() > 0 && (p.GetNewTasks() == 0 || isJob) && !p.GetPending() && !p.GetFailed() && !p.GetRollingBack()
+		isUndone = isUndone && (isBack || !isTouched(p))
+		rows = append(rows, fmt.Sprintf("  %s\t%s%s", p.GetService(), versionsOf(p, view), remarksOn(p, isJob)))
+	}
+	if isUndone {
+		line(w, "stack %s runs its previous version:", name)
+	} else {
+		line(w, "stack %s is partly deployed:", name)
+	}
+	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
+	fmt.Fprintf(table, "  SERVICE\tRUNS\n%s\n", strings.Join(rows, "\n"))
+	_ = table.Flush() // the deploy's error matters more
+	if !isUndone {
+		line(w, "to undo the deploy, run %q", undoCommand(name, r))
+	}
+}
+
+// versionsOf describes which versions a service runs.
+func versionsOf(p *controlpb.RevisionProgress, view *controlpb.ServiceView) (text string) {
+	fresh, previous := p.GetNewTasks(), p.GetPreviousTasks()
+	switch {
+	case !isTouched(p):
+		return "unchanged"
+	case previous > 0 && (fresh == 0 || spec.IsJob(view.GetService().GetSpec())):
+		text = "previous"
+	case previous == 0 && fresh > 0:
+		text = "new"
+	default:
+		text = fmt.Sprintf("%d of %d new, %d of %[2]d previous", fresh, max(view.GetDesired(), fresh+previous), previous)
+	}
+	if p.GetFailed() {
+		text += ", failed"
+	}
+	return text
+}
+
+// remarksOn returns the details of a service's row, in parentheses, or "".
+func remarksOn(p *controlpb.RevisionProgress, isJob bool) string {
+	var remarks []string
+	for _, image := range p.GetPreviousImages() {
+		tag, _, _ := strings.Cut(image, "@")
+		remarks = append(remarks, command.Printable(strings.TrimSuffix(tag+"@"+imageupdate.Short(imageupdate.Digest(image)), "@")))
+	}
+	switch {
+	case p.GetRollingBack():
+		remarks = append(remarks, "still rolling back")
+	case p.GetRunningJob():
+		remarks = append(remarks, "still running")
+	case isJob && p.GetNewTasks() > 0 && p.GetPreviousTasks() > 0:
+		remarks = append(remarks, "the new version has run, and its changes to data remain")
+	case p.GetPending() && !p.GetFailed() && p.GetNewTasks() == 0:
+		remarks = append(remarks, "the new version is waiting")
+	}
+	if len(remarks) == 0 {
+		return ""
+	}
+	return " (" + strings.Join(remarks, "; ") + ")"
+}
+
+// undoCommand returns the command that undoes a stack's current revision.
+func undoCommand(name string, r *controlpb.GetStackResponse) string {
+	switch present := stack.Present(r.GetStack().GetStack()).GetNumber(); {
+	case r.GetRollbackTo() != 0:
+		return "muster stack rollback " + name
+	case present > 1:
+		return fmt.Sprintf("muster stack rollback --to %d %s", present-1, name)
+	}
+	return "muster stack rm " + name
+}

@@ -1,0 +1,68 @@
+package stack
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/internal/task/stackplan"
+	"github.com/muster/muster/internal/wait"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
+)
+
+// applyAfterJobs sends a deploy. If it would interrupt running jobs, applyAfterJobs waits for them, and sends it again.
+func (o *deployOptions) applyAfterJobs(
+	ctx context.Context, env *command.Env, loaded *compose.Stack, request *controlpb.ApplyRequest,
+) (*controlpb.StackPlan, error) {
+	request.OnRunningJob = controlpb.OnRunningJob_ON_RUNNING_JOB_REPORT
+	if o.interruptJobs {
+		request.OnRunningJob = controlpb.OnRunningJob_ON_RUNNING_JOB_INTERRUPT
+	}
+	startedAt, announced := time.Now(), []string(nil)
+	for {
+		plan, err := apply(ctx, env, loaded, request)
+		jobs := plan.GetRunningJobs()
+		if len(jobs) == 0 {
+			return plan, err
+		}
+		if !slices.Equal(jobs, announced) {
+			line(env.Err, "waiting for the running job %s to end, because this deploy would interrupt it; --interrupt-jobs deploys without waiting",
+				stackplan.List(jobs))
+			announced = jobs
+		}
+		if err := o.awaitJobs(ctx, env, request.GetStack(), plan, startedAt); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// awaitJobs waits until the running jobs of a plan have ended. It fails if another deploy comes first, because that one may
+// be newer.
+func (o *deployOptions) awaitJobs(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan, startedAt time.Time) error {
+	isAwaited := func(p *controlpb.RevisionProgress) bool {
+		return p.GetRunningJob() && slices.Contains(plan.GetRunningJobs(), p.GetService())
+	}
+	for {
+		if o.Timeout > 0 && time.Since(startedAt) >= o.Timeout {
+			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
+				"job %s has not ended in %s; the stack was not changed", stackplan.List(plan.GetRunningJobs()), o.Timeout)}
+		}
+		wait.Sleep(ctx, progressPoll)
+		r, err := getProgress(ctx, env, name)
+		switch present := stack.Present(r.GetStack().GetStack()); {
+		case ctx.Err() != nil:
+			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: stack %s was not changed", name)}
+		case err != nil:
+			return err
+		case present.GetNumber() > plan.GetRevision() && !movesImages(present):
+			return fmt.Errorf("stack %s got revision %d while this deploy waited, so this deploy has changed nothing: repeat it if it is the newer one",
+				name, present.GetNumber())
+		case !slices.ContainsFunc(r.GetProgress(), isAwaited):
+			return nil
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 // ToConfirm returns the warnings about a change that cuts an application off from its users or its data. That is
 // usually the effect of a forgotten file or flag.
 func (r Result) ToConfirm() (warnings []string) {
-	for _, o := range append(lastRoutes(r), perService(movedMountWarnings)(r)...) {
+	for _, o := range slices.Concat(lastRoutes(r), perService(movedMountWarnings)(r), perService(passwordWarnings)(r)) {
 		warnings = append(warnings, o.Text)
 	}
 	return warnings

@@ -50,6 +50,7 @@ func rules() []rule {
 		{"second-writer", RisksData, docker, ofSpec(secondWriterWarnings)},
 		{"lost-login", RisksData, Compose, ofService(lostLoginWarnings)},
 		{"moved-mount", RisksData, users, perService(movedMountWarnings)},
+		{"database-password", RisksData, users, perService(passwordWarnings)},
 
 		{"last-route", Note, docker, lastRoutes},
 		{"fallback-risk", Note, users, perService(fallbackWarnings)},

@@ -29,6 +29,7 @@ const (
 
 const (
 	data      = "--mount=source=data,target=/d"
+	pgData    = "--mount=source=data,target=/var/lib/postgresql/data"
 	unnamed   = "--mount=target=/d"
 	backedUp  = data + ",volume-label=muster.backup=daily"
 	keepMonth = backedUp + ",volume-label=muster.backup.keep=30"
@@ -160,6 +161,27 @@ var rows = []struct {
 	{
 		code: "moved-mount", specs: []string{"--mount=type=bind,source=/etc/localtime,target=/d", data},
 		writers: "!update", want: "moves from",
+	},
+	{
+		code: "database-password", specs: []string{pgData + " --env=POSTGRES_PASSWORD=a", pgData + " --env=POSTGRES_PASSWORD=b"},
+		writers: forward + rollbacks + "manifest !scale !schedule", want: "the password in POSTGRES_PASSWORD changes, but volume data has data",
+	},
+	{
+		code: "database-password", specs: []string{data + " --image=mariadb:11 --env=MYSQL_PASSWORD=a", data + " --image=mariadb:11 --env=MARIADB_PASSWORD=b"},
+		writers: "update stack", want: "the password in MARIADB_PASSWORD changes",
+	},
+	{
+		code: "database-password", specs: []string{data + " --env=POSTGRES_PASSWORD=a", data + " --env=POSTGRES_PASSWORD=b"},
+		writers: "!update !stack", want: "password", // a client of the database, with its own volume
+	},
+	{
+		code: "database-password", specs: []string{"--image=postgres --env=POSTGRES_PASSWORD=a", "--image=postgres --env=POSTGRES_PASSWORD=b"},
+		writers: "!update !stack", want: "password",
+	},
+	{
+		code:    "database-password",
+		specs:   []string{pgData + " --env=POSTGRES_PASSWORD=a", "--mount=source=new,target=/var/lib/postgresql/data --env=POSTGRES_PASSWORD=b"},
+		writers: "!update !stack", want: "password",
 	},
 	{
 		code: "last-route", specs: []string{route, ""},

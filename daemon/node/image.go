@@ -36,13 +36,14 @@ func (t *ImageTags) Warnings(name string) []string {
 	return []string{"using this node's image " + name + ", although a later one was built or loaded on another manager"}
 }
 
-// AwaitTags calls [AwaitImage] for each image that has a tag, with one timeout for all.
+// AwaitTags is like [AwaitImage] for each image that has a tag, with one timeout for all. It also waits for a tag that
+// was set to the same digest again, because that makes a deploy accept a build that it would otherwise leave out.
 func (t *ImageTags) AwaitTags(ctx context.Context, tagged []*clusterpb.NodeImage) {
 	ctx, cancel := context.WithTimeout(ctx, imageReportTimeout)
 	defer cancel()
 	for _, i := range tagged {
 		if name := image.TagOf(i); name != "" {
-			AwaitImage(ctx, t.Node, name, i.GetDigest())
+			awaitTag(ctx, t.Node, name, i.GetDigest(), i.GetTaggedAt())
 		}
 	}
 }
@@ -51,6 +52,11 @@ func (t *ImageTags) AwaitTags(ctx context.Context, tagged []*clusterpb.NodeImage
 // before then would get the image that previously had this name. Only managers resolve names, so other nodes do not
 // wait.
 func AwaitImage(ctx context.Context, n *Node, name, digest string) {
+	awaitTag(ctx, n, name, digest, 0)
+}
+
+// awaitTag is [AwaitImage] for a tag that was set at or after a time, in Unix nanoseconds.
+func awaitTag(ctx context.Context, n *Node, name, digest string, taggedAt int64) {
 	m := n.member.Load()
 	if m == nil || m.store == nil || m.isOffline() {
 		return
@@ -61,7 +67,8 @@ func AwaitImage(ctx context.Context, n *Node, name, digest string) {
 	ctx, cancel := context.WithTimeout(ctx, imageReportTimeout)
 	defer cancel()
 	isImage := func(i *clusterpb.NodeImage) bool {
-		return strings.TrimSuffix(i.GetName(), "@"+digest) == name && i.GetDigest() == digest && image.Given(i)
+		isNamed := strings.TrimSuffix(i.GetName(), "@"+digest) == name
+		return isNamed && i.GetDigest() == digest && image.Given(i) && i.GetTaggedAt() >= taggedAt
 	}
 	for {
 		st := m.store.State()

@@ -8,13 +8,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/image/imageupdate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/image"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 )
 
 // imageTagKind describes the records of built and loaded tags; see manager/resolver/DESIGN.md. They change only as a
-// side effect of a change of a node or of the format, so watchers get no separate notification.
+// side effect of a rollback, or of a change of a node or of the format, so watchers get no separate notification.
 func imageTagKind() *kind[*clusterpb.ImageTag] {
 	return &kind[*clusterpb.ImageTag]{
 		name: "image_tag",
@@ -83,8 +85,36 @@ func (tx *tx) adoptImageTags(n *clusterpb.Node) {
 }
 
 func (tx *tx) putImageTag(n *clusterpb.Node, i *clusterpb.NodeImage) {
-	if name := image.TagOf(i); name != "" && !strings.ContainsRune(name, 0) {
-		tx.imageTags.put(&clusterpb.ImageTag{Name: name, Image: i, NodeId: n.GetId()})
+	name := image.TagOf(i)
+	if name == "" || strings.ContainsRune(name, 0) {
+		return
+	}
+	t := &clusterpb.ImageTag{Name: name, Image: i, NodeId: n.GetId()}
+	old, _ := tx.imageTags.get(name)
+	// A report also changes if only the image's size does. No user has set the tag again then.
+	if old.GetImage().GetDigest() == i.GetDigest() && old.GetImage().GetTaggedAt() == i.GetTaggedAt() {
+		t.RolledBackIn = old.GetRolledBackIn()
+	}
+	tx.imageTags.put(t)
+}
+
+// recordRolledBackBuilds adds the stack of a service to the records of the images that a rollback takes from it. restored
+// are its images after the rollback.
+func (tx *tx) recordRolledBackBuilds(svc *clusterpb.Service, restored []*clusterpb.ResolvedImage) {
+	owner := stack.Of(svc.GetSpec())
+	if owner == "" || !feature.KeptBuilds.In(tx.cluster.one()) {
+		return
+	}
+	for _, i := range svc.GetImages() {
+		ref, _ := image.Parse(i.GetImage()) // the spec is valid
+		t, recorded := tx.imageTags.get(ref.Name())
+		digest := imageupdate.Digest(i.GetPinned())
+		leavesBuild := recorded && t.GetImage().GetDigest() == digest && !slices.Contains(imageupdate.Digests(restored), digest)
+		if leavesBuild && !slices.Contains(t.GetRolledBackIn(), owner) {
+			t = shallow(t)
+			t.RolledBackIn = append(slices.Clone(t.GetRolledBackIn()), owner)
+			tx.imageTags.put(t)
+		}
 	}
 }
 

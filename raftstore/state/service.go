@@ -280,6 +280,9 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	}
 	svc.Ports, svc.Virtual, svc.Files, svc.DockerForm = ports, virtual, files, tx.dockerFormAfter(old, next)
 	tx.recordVerdict(old, svc, next)
+	if next.GetRollback() {
+		tx.recordRolledBackBuilds(old, next.GetImages())
+	}
 	if svc.GetSpec().GetImageUpdates() == nil {
 		svc.ImageChecks = nil
 	}

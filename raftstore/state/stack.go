@@ -216,8 +216,12 @@ func (tx *tx) putResources(c *raftpb.ChangeStack) (files []*clusterpb.File, err 
 
 // putServices removes the retired services, and writes the other services and the balancers.
 func (tx *tx) putServices(c *raftpb.ChangeStack) error {
+	isRollback := slices.ContainsFunc(c.GetRevisions(), func(r *clusterpb.StackRevision) bool { return r.GetRollbackTo() != 0 })
 	for _, ref := range c.GetRetired() {
 		if svc, ok := tx.services.get(ref.GetId()); ok && ref.GetKind() == stack.Service {
+			if isRollback {
+				tx.recordRolledBackBuilds(svc, nil)
+			}
 			tx.removeWithGrace(svc.GetId(), c.GetStopGrace())
 			tx.removeService(svc)
 		}

@@ -100,7 +100,8 @@ func (s *Store) restoreName(ctx context.Context, i *clusterpb.NodeImage, target 
 		return err
 	}
 	record.Target = target
-	record.Labels = map[string]string{loadedLabel: "true", taggedAtLabel: strconv.FormatInt(i.GetTaggedAt(), 10)}
+	labels := map[string]string{loadedLabel: "true", taggedAtLabel: strconv.FormatInt(i.GetTaggedAt(), 10)}
+	record.Labels = withBuiltFor(labels, i.GetBuiltFor())
 	_, err = rs.put(ctx, record)
 	return err
 }

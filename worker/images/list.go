@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/containerd/containerd/v2/client"
@@ -140,6 +141,7 @@ func (s *Store) nodeImage(ctx context.Context, record images.Image) *clusterpb.N
 		SizeBytes: s.size(ctx, record),
 		Loaded:    record.Labels[loadedLabel] != "",
 		TaggedAt:  taggedAt,
+		BuiltFor:  strings.Fields(record.Labels[builtForLabel]),
 		Volumes:   declared.volumes,
 		Platforms: declared.platforms,
 	}

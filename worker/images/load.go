@@ -158,7 +158,8 @@ func (s *Store) bindAll(ctx context.Context, action string, list []archiveEntry)
 		if isDangling(record) {
 			record, err = s.records().keep(ctx, a.target)
 		} else {
-			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, s.orderTag(a.ref, loadedNow())))
+			labels := s.holds.label(a.ref.Name(), s.orderTag(a.ref, loadedNow()))
+			record, err = s.records().bind(ctx, a.ref, a.target, addAuthor(ctx, labels))
 		}
 		if err != nil {
 			return nil, err

@@ -29,6 +29,9 @@ const taggedAtLabel = "io.muster.tagged-at"
 // committed, imported or tagged on a node. A push clears the label.
 const loadedLabel = "io.muster.loaded"
 
+// builtForLabel lists the stacks whose deploys held the tag when it was set, separated by spaces.
+const builtForLabel = "io.muster.built-for"
+
 // authorLabel holds [Image.Author]. muster-builder reads it too.
 const authorLabel = "io.muster.author"
 

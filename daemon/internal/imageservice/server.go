@@ -16,12 +16,14 @@ import (
 
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/image/builtfor"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/resolver"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/page"
+	"github.com/muster/muster/proto/stack"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 	"github.com/muster/muster/worker/images"
 )
@@ -101,7 +103,10 @@ func (s *Server) RemoveImage(ctx context.Context, r *controlpb.RemoveImageReques
 
 // HoldImages protects tags from pruning until the caller cancels the call.
 func (s *Server) HoldImages(r *standalonepb.HoldImagesRequest, stream standalonepb.ImageHoldService_HoldImagesServer) error {
-	if err := images.Hold(s.restrict(stream.Context()), s.Store, r.GetNames()); err != nil {
+	if err := stack.ValidateName(r.GetStack()); err != nil && r.GetStack() != "" {
+		return err
+	}
+	if err := images.Hold(builtfor.With(s.restrict(stream.Context()), r.GetStack()), s.Store, r.GetNames()); err != nil {
 		return err
 	}
 	if err := stream.Send(&standalonepb.HoldImagesResponse{}); err != nil {

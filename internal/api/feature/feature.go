@@ -99,6 +99,8 @@ const (
 
 	OrderedDeploys = Gate(format.Seventh) // prerequisites and image groups
 
+	KeptBuilds = Gate(format.Seventh) // a tag's record lists the stacks that were rolled back from its image
+
 	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task
 	StackEvidence  = Gate(format.Seventh) // the guards use a stack's routes, and expect the port to which a route moves
 

@@ -20,6 +20,10 @@ const (
 	Rejected
 	TooNew
 	Scheduled
+	// OtherStack: another stack's deploy made the tag's build.
+	OtherStack
+	// Undone: the stack was rolled back from the tag's build.
+	Undone
 )
 
 // HoldOf returns the reason to keep the running digest of an image instead of the latest one. next is the spec to deploy.
@@ -40,10 +44,25 @@ func HoldOf(i imageupdate.Image, next *clusterpb.ServiceSpec, latest image.Resol
 	return NotHeld
 }
 
+// HoldOfBuild returns the reason for a stack to leave out the built or loaded image that a tag's record names. The
+// record may be nil. A user who sets the tag again replaces the record, and thereby ends the hold.
+func HoldOfBuild(tag *clusterpb.ImageTag, stack string) Hold {
+	switch builders := tag.GetImage().GetBuiltFor(); {
+	case tag.GetWithdrawn():
+		return NotHeld
+	case slices.Contains(tag.GetRolledBackIn(), stack):
+		return Undone
+	case len(builders) > 0 && !slices.Contains(builders, stack):
+		return OtherStack
+	}
+	return NotHeld
+}
+
 // String completes a sentence about the service that keeps its version.
 func (h Hold) String() string {
 	return [...]string{
 		Rejected: "it was rolled back from the latest one", TooNew: "the latest one has not reached its minimum age",
-		Scheduled: "its image updates have a schedule",
+		Scheduled: "its image updates have a schedule", OtherStack: "the latest build is from the deploy of another stack",
+		Undone: "the stack was rolled back from the latest build",
 	}[h]
 }

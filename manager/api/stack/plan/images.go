@@ -50,6 +50,7 @@ func (p *planner) resolveImages(ctx context.Context, images service.Images, serv
 		}
 	}
 	p.holdImages(services, p.heldTags(services, policies, time.Now()))
+	p.keepBuilds(services)
 	return joinErrors(errs)
 }
 

@@ -58,6 +58,8 @@ type planner struct {
 	runningJobs []string
 	// rejected are the tags that keep their digests because the latest ones were rolled back.
 	rejected []string
+	// kept are all tags that keep their digests although they have moved. undone are those whose builds were rolled back.
+	kept, undone []string
 }
 
 // Apply plans the changes that make a stack match the request's declaration.
@@ -116,7 +118,7 @@ func (p *planner) run(ctx context.Context, images service.Images) (*Plan, error)
 
 // finish adds a new revision if anything changed, and dry-runs the complete change.
 func (p *planner) finish() (*Plan, error) {
-	report := &controlpb.StackPlan{Warnings: p.warnings, ToConfirm: p.toConfirm, Revision: p.next.GetNumber(), RejectedImages: p.rejected}
+	report := &controlpb.StackPlan{Warnings: p.warnings, ToConfirm: p.toConfirm, Revision: p.next.GetNumber(), KeptImages: p.kept}
 	for _, k := range slices.SortedFunc(maps.Keys(p.objects), key.compare) {
 		o := p.objects[k]
 		report.Objects = append(report.Objects, o)
@@ -125,6 +127,7 @@ func (p *planner) finish() (*Plan, error) {
 		}
 	}
 	sortSet(p.next.GetObjects())
+	report.RejectedImages = p.rejectedImages()
 	if present := stack.Present(p.record); len(p.next.GetChanges()) == 0 &&
 		proto.Equal(present.GetObjects(), p.next.GetObjects()) && file.Same(present.GetFiles(), p.next.GetFiles()) {
 		return p.finishUnchanged(report), nil

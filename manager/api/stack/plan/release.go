@@ -49,6 +49,7 @@ func (p *planner) holdImages(services []*nextService, held map[string]heldTag) {
 func (p *planner) reportHold(s *nextService, h heldTag) {
 	p.warn("%s: image %q: the service keeps its version, because %s; to move the tag now, deploy with --update-images",
 		serviceKey(s.GetSpec()), h.by.Name, h.reason)
+	p.kept = append(p.kept, h.by.Name)
 	if h.reason == release.Rejected {
 		p.rejected = append(p.rejected, h.by.Name)
 	}

@@ -52,11 +52,15 @@ func (s *Server) RollbackStack(ctx context.Context, r *controlpb.RollbackStackRe
 		if err != nil {
 			return nil, err
 		}
+		restores := release.StackRollbackWarnings(st, p.After, r.GetStack())
 		if !p.Report.GetUnchanged() {
-			jobs := undo.JobWarnings(state.StackServices(st, r.GetStack()), to.GetCreatedAt().AsTime())
-			p.Report.Warnings = append(jobs, p.Report.GetWarnings()...)
+			// The command that restores a job's snapshot replaces the general advice.
+			jobs := slices.DeleteFunc(state.StackServices(st, r.GetStack()), func(svc *clusterpb.Service) bool {
+				return len(restores) > 0 && len(svc.GetSpec().GetJob().GetSnapshotBefore()) > 0
+			})
+			p.Report.Warnings = append(undo.JobWarnings(jobs, to.GetCreatedAt().AsTime()), p.Report.GetWarnings()...)
 		}
-		p.Report.Warnings = append(p.Report.GetWarnings(), release.StackRollbackWarnings(st, p.After, r.GetStack())...)
+		p.Report.Warnings = append(p.Report.GetWarnings(), restores...)
 		return p, service.CheckRollback(ctx, s.Images, st, p.Change.GetChangeStack().GetServices()...)
 	})
 	if err != nil {

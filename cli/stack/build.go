@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/internal/text"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
@@ -43,14 +44,22 @@ func buildImages(ctx context.Context, env *command.Env, files *compose.Options, 
 }
 
 // holdImages keeps pruning from removing the images until ctx is done. Until the deploy, no service refers to them.
-func holdImages(ctx context.Context, env *command.Env, names []string) error {
+// The node also records that the stack has built them.
+func holdImages(ctx context.Context, env *command.Env, name string, images []string) error {
 	node, err := command.Client(env, standalonepb.NewImageHoldServiceClient)()
 	if err != nil {
 		return err
 	}
-	stream, err := node.HoldImages(ctx, &standalonepb.HoldImagesRequest{Names: names})
-	if err == nil {
-		_, err = stream.Recv()
+	hold := func(request *standalonepb.HoldImagesRequest) error {
+		stream, err := node.HoldImages(ctx, request)
+		if err == nil {
+			_, err = stream.Recv()
+		}
+		return err
+	}
+	err = hold(&standalonepb.HoldImagesRequest{Names: images, Stack: name})
+	if text.IsUnknownField(err) {
+		err = hold(&standalonepb.HoldImagesRequest{Names: images})
 	}
 	if call.IsUnknownMethod(err) { // an older daemon
 		return nil

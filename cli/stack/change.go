@@ -63,7 +63,7 @@ func rejectedImages(name string, plan *controlpb.StackPlan) error {
 		return nil
 	}
 	return &command.StatusError{Status: command.ExitRolledBack, Err: fmt.Errorf(
-		"stack %s does not run the latest version of %s, which was rolled back: push a fix, or retry it with --update-images",
+		"stack %s does not run the latest version of %s, which was rolled back: build or push a fix, or retry it with --update-images",
 		name, stackplan.List(plan.GetRejectedImages()))}
 }
 

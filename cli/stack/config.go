@@ -6,6 +6,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/proto/stack"
 )
 
 func newConfigCommand(env *command.Env) *cobra.Command {
@@ -16,7 +17,11 @@ func newConfigCommand(env *command.Env) *cobra.Command {
 	}
 	opts := composeFlags(env, cmd.Flags())
 	flags.On(cmd.Flags(), &opts.SkipInterpolation, "skip-interpolation", "", "only merge the files; do not interpolate variables")
+	addStackFlag(cmd, &opts.Name)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := stack.ValidateName(opts.Name); err != nil && opts.Name != "" {
+			return err
+		}
 		merged, warnings, err := compose.Config(cmd.Context(), *opts)
 		if err != nil {
 			return err

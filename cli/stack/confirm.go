@@ -3,14 +3,18 @@ package stack
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"slices"
 
 	"golang.org/x/term"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/protocopy"
+	"github.com/muster/muster/internal/task/stackplan"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/stack"
 )
 
 // canPrompt reports whether a user can see a question and answer it. A script that captures standard error still
@@ -38,6 +42,33 @@ func confirm(
 	}
 	return plan.GetToConfirm(), nil
 }
+
+// confirmEnvFiles warns if --env-file gives the project's own stack the variables of a new file, and prompts on a
+// terminal. Such a file is often meant for another stack, whose name the user forgot.
+func (o *deployOptions) confirmEnvFiles(ctx context.Context, env *command.Env, loaded *compose.Stack) error {
+	if o.from.files.Name != "" || len(o.from.files.EnvFiles) == 0 {
+		return nil
+	}
+	name := loaded.Options.Name
+	r, _ := getStack(ctx, env, name) // the stack may be new; the deploy reports other errors
+	previous := stack.Present(r.GetStack().GetStack()).GetInputs()
+	added := slices.DeleteFunc(slices.Clone(loaded.Inputs.GetEnvFiles()), func(path string) bool {
+		return slices.Contains(previous.GetEnvFiles(), path)
+	})
+	// The managers report a deploy that replaces an input.
+	if previous == nil || len(added) == 0 || len(stackplan.Omissions(previous, loaded.Inputs)) > 0 {
+		return nil
+	}
+	warn(env, []string{fmt.Sprintf("this deploy gives stack %s env files that the previous one did not use: %s; "+
+		"for a separate copy, specify --stack NAME", name, stackplan.List(added))})
+	if o.prompts(env) && !env.Confirmed(ctx, "Deploy stack "+name+" anyway?") {
+		return errNotConfirmed
+	}
+	return nil
+}
+
+// prompts reports whether the deploy asks for confirmations.
+func (o *deployOptions) prompts(env *command.Env) bool { return !o.plan && !o.yes && canPrompt(env) }
 
 // confirmRemoval returns the project's stack if the user agrees to remove it. A script must name the stack, so that an
 // empty variable removes nothing.

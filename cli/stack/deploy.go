@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/protocopy"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -53,6 +54,9 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if err != nil {
 		return err
 	}
+	if err := o.confirmEnvFiles(ctx, env, loaded); err != nil {
+		return err
+	}
 	request := &controlpb.ApplyRequest{Plan: o.plan, OnDrift: o.onDrift, Builds: loaded.Builds}
 	if err := o.from.complete(ctx, env, loaded, request); err != nil {
 		return err
@@ -67,11 +71,15 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if err != nil {
 		return err
 	}
+	releaseImages() // a build during the wait is not this deploy's
 	plan.Warnings = slices.DeleteFunc(plan.GetWarnings(), func(w string) bool { return slices.Contains(confirmed, w) })
 	if !o.Quiet {
 		writeNewPorts(env.Err, plan, loaded.Objects)
 	}
-	return locateFailedStarts(o.reportAndWait(ctx, env, request.GetStack(), plan), loaded)
+	if err := o.reportAndWait(ctx, env, request.GetStack(), plan); err != nil || o.plan {
+		return locateFailedStarts(err, loaded)
+	}
+	return o.from.checkKeptImages(request.GetStack(), plan)
 }
 
 // confirmAndBuild prompts before the build, with a plan that resolves no image. If the managers reject that plan, which
@@ -79,8 +87,10 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 func (o *deployOptions) confirmAndBuild(
 	ctx context.Context, env *command.Env, loaded *compose.Stack, request *controlpb.ApplyRequest,
 ) (confirmed []string, err error) {
-	if !o.plan && !o.yes && canPrompt(env) {
-		confirmed, err = confirm(ctx, env, loaded, request, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
+	if o.prompts(env) {
+		unbuilt := protocopy.Shallow(request)
+		unbuilt.UpdateImages = request.GetUpdateImages() || o.from.build // the build replaces one that was rolled back
+		confirmed, err = confirm(ctx, env, loaded, unbuilt, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
 	}
 	if errors.Is(err, errNotConfirmed) {
 		return nil, err

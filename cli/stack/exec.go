@@ -9,7 +9,6 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/session"
 	"github.com/muster/muster/cli/internal/taskrun"
-	"github.com/muster/muster/convert/flags"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 )
 
@@ -59,7 +58,7 @@ func inService(
 	env *command.Env, cmd *cobra.Command, opts *taskrun.Options, run func(ctx context.Context, name, service string, c *insidepb.Command) error,
 ) *cobra.Command {
 	var name string
-	flags.Var(cmd.Flags(), "stack", "", "name of the stack (default the Compose project's name)", flags.Name, flags.Into(&name))
+	addStackFlag(cmd, &name)
 	cmd.Args = command.MinArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		c, err := opts.Command(env, cmd, args[1:])

@@ -13,25 +13,33 @@ import (
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )
 
 func newListCommand(env *command.Env) *cobra.Command {
-	return noun.List[controlpb.StackServiceClient, *controlpb.StackView]{
-		Connect: command.Client(env, controlpb.NewStackServiceClient),
-		Table:   listTable,
-		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, _ []string, _ filter.Values) ([]*controlpb.StackView, error) {
-			return client.ListStacks(ctx, stacks)
-		},
-		Rows: noun.Each(func(v *controlpb.StackView) render.Row { return listRow(v, env.Now()) }),
-	}.Command(env, &cobra.Command{
+	cmd := &cobra.Command{
 		Use:     "ls [OPTIONS]",
 		Aliases: []string{"list"},
 		Short:   "List stacks",
 		Args:    command.NoArgs,
-	})
+	}
+	var only string
+	flags.Var(cmd.Flags(), "stack", "", "list only this stack", flags.Name, flags.Into(&only))
+	return noun.List[controlpb.StackServiceClient, *controlpb.StackView]{
+		Connect: command.Client(env, controlpb.NewStackServiceClient),
+		Table:   listTable,
+		Find: func(ctx context.Context, stacks controlpb.StackServiceClient, _ []string, _ filter.Values) ([]*controlpb.StackView, error) {
+			if only == "" {
+				return client.ListStacks(ctx, stacks)
+			}
+			r, err := stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: only})
+			return []*controlpb.StackView{r.GetStack()}, err
+		},
+		Rows: noun.Each(func(v *controlpb.StackView) render.Row { return listRow(v, env.Now()) }),
+	}.Command(env, cmd)
 }
 
 func listTable() render.Table {

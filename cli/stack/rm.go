@@ -32,6 +32,7 @@ const (
 type removeOptions struct {
 	detach, volumes, force bool
 	timeout                time.Duration
+	stack                  string
 }
 
 func newRemoveCommand(env *command.Env) *cobra.Command {
@@ -51,6 +52,7 @@ Exit status:
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error { return runRemove(cmd.Context(), env, args, opts) },
 	}
+	addStackFlag(cmd, &opts.stack)
 	fs := cmd.Flags()
 	flags.On(fs, &opts.detach, "detach", "d", "return immediately, without waiting for the removal to complete")
 	flags.On(fs, &opts.volumes, "volumes", "", "also remove the volumes and their data")
@@ -62,6 +64,10 @@ Exit status:
 func runRemove(ctx context.Context, env *command.Env, names []string, opts removeOptions) error {
 	if opts.force && !opts.volumes {
 		return command.Misusef("--force applies only to --volumes")
+	}
+	names, err := withStackFlag(opts.stack, names)
+	if err != nil {
+		return err
 	}
 	if len(names) == 0 {
 		name, err := confirmRemoval(ctx, env, opts.volumes)

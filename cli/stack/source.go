@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/proto"
@@ -29,6 +30,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/stack"
 )
 
@@ -73,6 +75,14 @@ type source struct {
 	updateImages bool
 	build, quiet bool // only "deploy" has the flags
 	resolve      controlpb.ResolveImages
+	// mustResolve reports whether the user has specified "--resolve-image always", which is also the default.
+	mustResolve func() bool
+	// stack is the value of --stack.
+	stack string
+	// built are the images that --build has built.
+	built []string
+	// keptSecrets are the secrets whose content this computer does not have.
+	keptSecrets []string
 	// stdin is a copy of standard input, which the build must read again.
 	stdin bytes.Buffer
 }
@@ -82,13 +92,18 @@ func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 	s.files = composeFlags(env, fs)
 	flags.On(fs, &s.prune, "prune", "", "remove the services and networks that are no longer in the files; secrets and configs that are no longer in the files are always removed once unused")
 	s.registryAuth.Add(fs)
-	flags.On(fs, &s.updateImages, "update-images", "", "move tags now, regardless of the schedule, minimum age and failed versions of their image updates")
+	flags.On(fs, &s.updateImages, "update-images", "", "run the latest version of each tag, even if it was rolled back, "+
+		"another stack's deploy built it, or image updates delay it")
 	bind := flags.Var(fs, "bind", "", `source of relative bind mounts: "config" sends the files to the nodes, "host" mounts the nodes' paths and creates missing directories`,
 		flags.OneOf([]string{"config", "host"}, map[string]bool{"config": false, "host": true}),
 		func(host bool) { s.files.BindHost, s.files.BindConfig = host, !host })
 	flags.Default(bind, "config")
 	choice(cmd, &s.resolve, "resolve-image", "when to query the registry to resolve image digests: always, changed or never", []string{"always", "changed", "never"},
 		controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, controlpb.ResolveImages_RESOLVE_IMAGES_CHANGED, controlpb.ResolveImages_RESOLVE_IMAGES_NEVER)
+	s.mustResolve = func() bool {
+		return fs.Changed("resolve-image") && s.resolve == controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS
+	}
+	addStackFlag(cmd, &s.stack)
 }
 
 // load translates the files. args has the stack's name, if the user gave one.
@@ -99,17 +114,23 @@ func (s *source) load(ctx context.Context, env *command.Env, args []string) (*co
 	if s.updateImages && s.resolve != controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS {
 		return nil, command.Misusef("--update-images queries the registries: omit --resolve-image")
 	}
-	if len(args) > 0 {
-		if ext := path.Ext(args[0]); ext == ".yaml" || ext == ".yml" {
-			return nil, command.Misusef("%q is not a stack name: specify a compose file with -c %[1]s", args[0])
+	names, err := withStackFlag(s.stack, args)
+	if err != nil {
+		return nil, err
+	}
+	if len(names) > 0 {
+		if ext := path.Ext(names[0]); ext == ".yaml" || ext == ".yml" {
+			return nil, command.Misusef("%q is not a stack name: specify a compose file with -c %[1]s", names[0])
 		}
-		s.files.Name = args[0]
-		if err := stack.ValidateName(args[0]); err != nil { // an empty name must not select the default
+		s.files.Name = names[0]
+		if err := stack.ValidateName(names[0]); err != nil { // an empty name must not select the default
 			return nil, err
 		}
 	}
-	s.files.Stdin = io.TeeReader(env.In, &s.stdin)
-	loaded, err := compose.Load(ctx, *s.files)
+	loaded, err := s.translate(ctx, env)
+	if err == nil && len(args) > 0 && s.stack == "" {
+		err = checkStackName(ctx, env, loaded, len(s.files.Files) == 0)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +139,56 @@ func (s *source) load(ctx context.Context, env *command.Env, args []string) (*co
 	}
 	warn(env, loaded.Warnings)
 	return loaded, nil
+}
+
+// translate loads the files. A secret whose content is missing keeps the content that the stack has.
+func (s *source) translate(ctx context.Context, env *command.Env) (*compose.Stack, error) {
+	var lookupErr error
+	keep := func(name, secret string) bool {
+		has, err := hasSecret(ctx, env, name, secret)
+		if err != nil {
+			lookupErr = fmt.Errorf("cannot check whether stack %s has secret %s: %w", name, secret, err)
+		}
+		if has {
+			s.keptSecrets = append(s.keptSecrets, secret)
+		}
+		return has
+	}
+	s.files.Stdin = io.TeeReader(env.In, &s.stdin)
+	loaded, err := compose.Load(stackplan.WithKeepSecret(ctx, keep), *s.files)
+	if lookupErr != nil {
+		return nil, errors.Join(err, lookupErr)
+	}
+	return loaded, err
+}
+
+// hasSecret reports whether a stack owns a secret. The stack need not exist.
+func hasSecret(ctx context.Context, env *command.Env, name, secret string) (bool, error) {
+	stacks, err := connect(env)
+	if err != nil {
+		return false, err
+	}
+	r, err := stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Objects: true})
+	if errdefs.IsNotFound(err) {
+		return false, nil
+	}
+	return slices.ContainsFunc(r.GetObjects().GetFiles(), func(f *clusterpb.DeclaredFile) bool {
+		return f.GetSpec().GetKind() == file.Secret && f.GetSpec().GetName() == secret
+	}), err
+}
+
+// checkKeptImages fails for a deploy that has left out a version that the user asked for, by building it or with
+// "--resolve-image always".
+func (s *source) checkKeptImages(name string, plan *controlpb.StackPlan) error {
+	kept := slices.DeleteFunc(slices.Clone(plan.GetKeptImages()), func(image string) bool {
+		return !s.mustResolve() && !slices.Contains(s.built, image)
+	})
+	if len(kept) == 0 {
+		return nil
+	}
+	return &command.StatusError{Status: command.ExitRolledBack, Err: fmt.Errorf(
+		"stack %s was deployed, but does not run the latest version of %s: to run it, deploy with --update-images",
+		name, stackplan.List(slices.Compact(slices.Sorted(slices.Values(kept)))))}
 }
 
 // buildImages builds the images if --build is set, and protects them until ctx is done.
@@ -131,9 +202,10 @@ func (s *source) buildImages(ctx context.Context, env *command.Env, loaded *comp
 	if err := checkDeploy(ctx, env, loaded.Options.Name); err != nil {
 		return err
 	}
-	if err := holdImages(ctx, env, slices.Sorted(maps.Values(loaded.Built))); err != nil {
+	if err := holdImages(ctx, env, loaded.Options.Name, slices.Sorted(maps.Values(loaded.Built))); err != nil {
 		return err
 	}
+	s.built = slices.Collect(maps.Values(loaded.Built))
 	loaded.Built = nil // errors must not recommend --build
 	return buildImages(ctx, env, &loaded.Options, s.stdin.Bytes(), s.quiet)
 }
@@ -155,7 +227,7 @@ func (s *source) complete(ctx context.Context, env *command.Env, loaded *compose
 	}
 	request.Stack, request.Source, request.Inputs = loaded.Options.Name, loaded.Source, loaded.Inputs
 	request.Objects, request.Resolve, request.Prune, request.PruneFiles = loaded.Objects, s.resolve, s.prune, true
-	request.UpdateImages = s.updateImages
+	request.UpdateImages, request.KeepContent = s.updateImages, s.keptSecrets
 	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
 	if err != nil {
 		return err

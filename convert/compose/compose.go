@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/convert/compose/keys"
 	"github.com/muster/muster/convert/compose/model"
+	"github.com/muster/muster/internal/task/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -92,6 +93,7 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 		return nil, fmt.Errorf(`%w; specify the stack's name, or set "name" in the compose file`, err)
 	}
 	p := newProject(m, o)
+	p.keepSecret = stackplan.KeepSecretOf(ctx)
 	s := p.translate()
 	if err := m.Err(); err != nil {
 		return nil, err

@@ -3,6 +3,10 @@ package compose
 import (
 	"bytes"
 	"cmp"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -30,6 +34,10 @@ func declareFiles(p *project, kind clusterpb.FileKind) (files []*clusterpb.Decla
 			Driver:   v.Get("driver").Text(),
 			Tree:     get(v.Get(extension, "tree"), flags.Bool),
 		}
+		if kind == file.Secret && keepsContent(p, v) {
+			files = append(files, &clusterpb.DeclaredFile{Spec: s})
+			continue
+		}
 		if content, ok := readContent(p, v, s.GetTree()); ok && check(v, spec.ValidateFile(s, content)) {
 			if kind == file.Secret && v.Has("file") && hasForeignEncoding(content) {
 				v.Get("file").Warnf("has a byte order mark, CRLF line ends or UTF-16 text, which become part of the secret: save it as plain UTF-8 with LF")
@@ -38,6 +46,42 @@ func declareFiles(p *project, kind clusterpb.FileKind) (files []*clusterpb.Decla
 		}
 	}
 	return files
+}
+
+// keepsContent reports whether a secret keeps the content that the stack has, because its file or variable is missing.
+// It adds a warning if so.
+func keepsContent(p *project, secret value) bool {
+	key, missing := missingSource(p, secret)
+	switch {
+	case missing == "":
+		return false
+	case p.checkOnly:
+		key.Warnf("%s: a deploy keeps the stack's secret, or fails if the stack does not have it", missing)
+		return false
+	case !p.keepSecret(p.name, p.objectName(secret)):
+		return false
+	}
+	key.Warnf("%s: the stack keeps the current content of secret %s", missing, p.objectName(secret))
+	return true
+}
+
+// missingSource returns the key that names the source of a secret's content, and describes the source if it is missing.
+// An empty or unreadable source is not missing.
+func missingSource(p *project, secret value) (key value, missing string) {
+	if p.isolated {
+		return secret, ""
+	}
+	if path := secret.Get("file"); path.IsSet() {
+		if _, err := os.Stat(p.Abs(path.Text())); errors.Is(err, fs.ErrNotExist) {
+			return path, "this computer has no file " + filepath.Base(path.Text())
+		}
+	}
+	if variable := secret.Get("environment"); variable.IsSet() && secret.Get(types.SecretConfigXValue).Text() == "" {
+		if _, isSet := p.LookupEnv(variable.Text()); !isSet {
+			return variable, "variable " + variable.Text() + " is not set"
+		}
+	}
+	return secret, ""
 }
 
 // hasForeignEncoding reports whether content is text, but not plain UTF-8 with LF line ends.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/convert/compose/model"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/task/stackplan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/stack"
@@ -23,6 +24,8 @@ type project struct {
 	isolated bool
 	// checkOnly is set if the objects are discarded. In that case, the files that the objects refer to may be missing.
 	checkOnly bool
+	// keepSecret is set unless checkOnly is.
+	keepSecret stackplan.KeepSecret
 	// workloads holds the services and jobs by key.
 	workloads map[string]value
 	// awaited holds the keys of the services that must complete before another service can start.

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -35,7 +36,8 @@ func sourceOf(p *project, objects *clusterpb.ObjectSet, o Options) *clusterpb.St
 	for _, secret := range p.Root().Get("secrets").Entries() {
 		if name := secret.Get("environment").Text(); name != "" {
 			source.ContentVariables[p.objectName(secret)] = name
-			values[name], _ = p.LookupEnv(name)
+			content, _ := p.LookupEnv(name)
+			values[name] = cmp.Or(content, fields.Hidden) // the stack may keep the content
 		}
 	}
 	if o.Isolated {

@@ -65,6 +65,42 @@ var buildRows = []struct{ name, script string }{
 		fails 'service s_a (in an earlier revision of s)' muster rmi $R/old:1
 		muster stack rollback -d s
 		runs s_a $old`},
+	{"a deploy leaves out an undone build, and that of another stack", `
+		mkdir -p site && cd site
+		printf 'FROM busybox\nCOPY version /\n' >Dockerfile
+		echo secret >password.txt
+		cat >compose.yaml <<-'END'
+		services:
+		  web: {image: $R/site, build: ., init: true, command: sleep 1000, network_mode: none, environment: {A: "${A:-}"}, secrets: [password]}
+		secrets: {password: {file: password.txt}}
+		END
+		release() { echo $2 >version && muster stack deploy -q --build $1; }
+		serves() { prints $2 muster stack exec -T --stack $1 web cat /version; }
+		release site 1
+		rm password.txt
+		release site 2
+		muster stack rollback -q site
+		matches '*rolled back from the latest build*--update-images*' "$(A=1 muster stack deploy -q site 2>&1)" deploy
+		serves site 1
+		release site 2
+		serves site 2
+
+		echo secret >password.txt
+		release staging 3
+		matches '*another stack (staging)*--update-images*' "$(A=2 muster stack deploy -q site 2>&1)" deploy
+		fails 'does not run the latest version' muster stack deploy -q --resolve-image always site
+		serves site 2
+		muster stack deploy -q --update-images site
+		serves site 3
+		muster stack rollback -q site
+		muster tag $R/site $R/site
+		muster stack deploy -q site
+		serves site 3
+		release staging 4
+		muster build -q -t $R/site .
+		muster stack deploy -q site
+		serves site 4
+		muster stack rm site staging`},
 	{"rollout undo", `
 		first=$(make_image muster $R/web 1)
 		for kind in Deployment StatefulSet DaemonSet; do

@@ -37,6 +37,9 @@ func TestDeployPromptsOnATerminal(t *testing.T) {
 		route    = "x-muster: {routes: [{host: a.test, port: 80, tls: 'off'}]}"
 	)
 	web := func(keys string) string { return "services: {web: {image: redis, " + keys + "}}" + volumes }
+	db := func(password string) string {
+		return web("volumes: ['data:/var/lib/mysql'], environment: {MYSQL_ROOT_PASSWORD: " + password + "}")
+	}
 	for name, tt := range map[string]struct{ before, flags, after, nextFlags, warning string }{
 		"an omitted file":    {web(""), "-c compose.yaml -c more.yaml", web(""), "", "omits compose files"},
 		"before the build":   {web(""), "--profile a", web("build: ."), "--build", "omits profiles"},
@@ -44,6 +47,7 @@ func TestDeployPromptsOnATerminal(t *testing.T) {
 		"a pruned route":     {web(route), "", "services: {db: {image: redis}}", "--prune", "a.test loses its last route"},
 		"a renamed volume":   {web("volumes: ['data:/d']"), "", web("volumes: ['other:/d']"), "", "/d moves from volume s_data to volume s_other"},
 		"a bind that's sent": {web("volumes: ['./media:/m']"), "--bind host", web("volumes: ['./media:/m']"), "--bind config", "to a read-only config"},
+		"a new password":     {db("first"), "", db("second"), "", "the password in MYSQL_ROOT_PASSWORD changes"},
 
 		"the same command": {web("volumes: ['./media:/m'], " + route), "--bind host", web("volumes: ['./media:/m'], " + route), "--bind host", ""},
 		"an added file":    {web(route), "", web(route), "-c compose.yaml -c more.yaml", ""},
@@ -87,6 +91,21 @@ func TestDeployPromptsOnATerminal(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestDeployPromptsBeforeANewEnvFile(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.WorkDir = o.T().TempDir()
+		o.must(os.WriteFile(filepath.Join(o.WorkDir, "compose.yaml"), []byte("{name: s, services: {web: {image: redis, environment: [MODE]}}}"), 0o644))
+		o.must(os.WriteFile(filepath.Join(o.WorkDir, "staging.env"), []byte("MODE=test"), 0o644))
+		o.do("stack deploy")
+		if r := o.atTerminal("n", "stack deploy --env-file staging.env"); r.Status != 1 || !strings.Contains(r.Err, "not confirmed") {
+			o.T().Errorf("after a refusal: %+v", r)
+		}
+		if r := o.atTerminal("y", "stack deploy --env-file staging.env"); r.Status != 0 || !strings.Contains(r.Out, "revision 2: 1 changed") {
+			o.T().Errorf("after a confirmation: %+v", r)
+		}
+	})
 }
 
 func TestDeployWithYesOnlyWarns(t *testing.T) {

@@ -85,7 +85,8 @@ func (s state) describes(part string, running containers, target release, earlie
 	case "new":
 		return newCount == total && (isComplete || s.failed)
 	case "previous":
-		return previousCount == total && isComplete
+		// A superseded rollout can leave both tasks of a slot.
+		return previousCount == total && (isComplete || len(earlier) > 1 && total > replicas[part])
 	}
 	return previousCount == s.previousCount && (newCount == s.newCount || s.failed && newCount < s.newCount)
 }

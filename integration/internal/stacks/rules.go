@@ -98,9 +98,9 @@ func (s *stack) awaitOneOf(description string, releases []release) {
 
 func (s *stack) expectTrueReport(r report, stderr string, target release, earlier []release) {
 	s.t.Helper()
-	lines := strings.Split(strings.TrimSpace(stderr), "\n")
 	culprit := target.fault.part
-	if culprit != "" && !r.services[culprit].failed && !strings.Contains(lines[len(lines)-1], s.name+"_"+culprit) {
+	isBlamed := r.services[culprit].failed || strings.Contains(stderr, fmt.Sprintf("muster: service %s_%s:", s.name, culprit))
+	if culprit != "" && !isBlamed {
 		s.t.Errorf("neither the list nor the error blames %s", culprit)
 	}
 	nodes.Eventually(s.t, "the listed versions", gracePeriod, func() error {
@@ -119,15 +119,12 @@ func (s *stack) expectContained(target release, earlier []release) {
 	}
 	nodes.Eventually(s.t, "the previous code to serve", gracePeriod, func() error {
 		running := s.containers()
-		for _, r := range earlier {
-			runsOnly := func(part string) bool {
-				return running.count(part, r) == replicas[part] && len(running[part]) == replicas[part]
-			}
-			if runsOnly(api) && runsOnly(worker) {
-				return s.checkSite(r)
+		for _, part := range []string{api, worker} {
+			if !(state{runs: "previous"}).describes(part, running, target, earlier) {
+				return fmt.Errorf("the stack runs %q", running)
 			}
 		}
-		return fmt.Errorf("the stack runs %q", running)
+		return s.checkSite(earlier...)
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -136,8 +137,12 @@ func (s *stack) startVisitors() {
 	}
 }
 
-// checkSite returns nil if ten requests in a row get the page of a release.
-func (s *stack) checkSite(r release) error {
+// checkSite returns nil if ten requests in a row get the page of one of the releases.
+func (s *stack) checkSite(releases ...release) error {
+	var pages []string
+	for _, r := range releases {
+		pages = append(pages, r.version(api))
+	}
 	dial := fleet.RoundRobin(&s.cluster.Clients[0].Namespace, s.cluster.Nodes[0])
 	client := &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}, Timeout: 5 * time.Second}
 	for range 10 {
@@ -147,8 +152,8 @@ func (s *stack) checkSite(r release) error {
 		}
 		body, err := io.ReadAll(response.Body)
 		response.Body.Close()
-		if err != nil || string(body) != r.version(api) {
-			return fmt.Errorf("the site responds with %s %q (error: %v), want %q", response.Status, body, err, r.version(api))
+		if err != nil || !slices.Contains(pages, string(body)) {
+			return fmt.Errorf("the site responds with %s %q (error: %v), want one of %q", response.Status, body, err, pages)
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/pod"
 )
 
 const (
@@ -102,6 +103,14 @@ func (s *shop) deployAndCrashLeader(st step) {
 	defer crash.Wait()
 	s.editApp(shopImage{})
 	s.deployAndCheck(client)
+}
+
+// withdrawDatabase returns the database's tag to the version that runs, and deploys. While the tag has a broken
+// version, every deploy fails before its migration.
+func (s *shop) withdrawDatabase() {
+	s.notef("withdraw the broken database")
+	s.Registry.MoveTag("db:1", pod.Pinned(s.Service("shop_db").GetImages(), "db:1"))
+	s.deployAndCheck(s.client())
 }
 
 // rollBack runs a rollback command, which may stop a migration.

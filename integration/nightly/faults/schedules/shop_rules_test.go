@@ -72,11 +72,11 @@ func (s *shop) checkVersions() error {
 	isReported := found.about("shop_migrate", "exited") || slices.ContainsFunc([]string{"shop_migrate", "shop_web", "shop_worker"}, func(name string) bool {
 		return found.about(name, "version-split", "rollout-paused")
 	})
-	want := pod.Pinned(s.Service("shop_migrate").GetImages(), "app:1")
+	want := s.appVersion()
 	for _, n := range s.nodes {
 		for _, c := range cluster.Containers(n) {
 			if got := pinnedImage(c); strings.HasPrefix(got, "app:") && got != want && !isReported {
-				return fmt.Errorf("%w: %s runs %s, and the job has %s", errTwoVersions, c.Task.GetServiceName(), got, want)
+				return fmt.Errorf("%w: %s runs %s, want %s", errTwoVersions, c.Task.GetServiceName(), got, want)
 			}
 		}
 	}
@@ -86,6 +86,16 @@ func (s *shop) checkVersions() error {
 		}
 	}
 	return nil
+}
+
+// appVersion returns the image of the migration. While the migration's new version waits for the database, it returns
+// the image that web runs.
+func (s *shop) appVersion() string {
+	migration := s.Service("shop_migrate")
+	if web := s.Serving("shop_web"); len(migration.GetPrerequisites().GetServices()) > 0 && len(web) > 0 {
+		return pod.Pinned(web[0].GetImages(), "app:1")
+	}
+	return pod.Pinned(migration.GetImages(), "app:1")
 }
 
 // checkNotes expects the rows of all tasks in the listed anonymous volumes. It then removes those of earlier tasks.

@@ -230,7 +230,13 @@ func (s *shop) release(r *rand.Rand, image shopImage) error {
 	s.Registry.FailChecks(nil)
 	s.failDownloads(nil)
 	time.Sleep(shopPeriod)
-	return s.check(earlier)
+	if err := s.check(earlier); err != nil {
+		return err
+	}
+	if image.exitsIn == "shop_db" && r.IntN(3) > 0 {
+		s.withdrawDatabase()
+	}
+	return nil
 }
 
 // TestBulkStackSchedules releases each of shopImages under faults. It takes the settings of TestBulkOperatorSchedules.

@@ -12,9 +12,9 @@ import (
 // containersOn returns the DNS names of a node's standalone containers, as one service per endpoint. Containers on
 // different nodes may have the same name, so container names are published as aliases, which do not have to be unique.
 // The name of a real service takes precedence over an alias.
-func containersOn(v View, nodeID string) (list []*dispatchpb.MeshService) {
+func containersOn(v View, stale staleRule, nodeID string) (list []*dispatchpb.MeshService) {
 	node, _ := v.Node(nodeID)
-	if len(node.GetEndpoints()) == 0 || !isInMesh(v, node) {
+	if len(node.GetEndpoints()) == 0 || !stale.isInMesh(node) {
 		return nil
 	}
 	for _, e := range node.GetEndpoints() {

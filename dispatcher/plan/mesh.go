@@ -51,9 +51,10 @@ func withLists[E any](m sharded.Map[[]E], lists map[string][]E) sharded.Map[[]E]
 // next returns the mesh for state v, recomputed for the parts that may have changed since m was built. It returns m if
 // nothing changed.
 func (m *mesh) next(v View, b blocks, d dirtySet) *mesh {
-	peers, peersChanged := m.nextPeers(v, b, d.peers)
+	stale := newStaleRule(v)
+	peers, peersChanged := m.nextPeers(v, stale, b, d.peers)
 	claims, ports := m.nextClaims(v, d)
-	named := m.nextServices(v, d)
+	named := m.nextServices(v, stale, d)
 	if !peersChanged && claims == m.claims && named == m.services {
 		return m
 	}

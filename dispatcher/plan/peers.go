@@ -11,10 +11,10 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 )
 
-func (m *mesh) nextPeers(v View, b blocks, nodes map[string]struct{}) (peers map[string]*dispatchpb.Peer, changed bool) {
+func (m *mesh) nextPeers(v View, stale staleRule, b blocks, nodes map[string]struct{}) (peers map[string]*dispatchpb.Peer, changed bool) {
 	peers = m.peers
 	for id := range nodes {
-		p := m.peerOf(v, b, id)
+		p := m.peerOf(v, stale, b, id)
 		if samePeer(peers[id], p) {
 			continue
 		}
@@ -36,9 +36,9 @@ func samePeer(a, b *dispatchpb.Peer) bool {
 
 // peerOf returns the node as its peers should see it. It returns nil if the node is not part of the
 // overlay: it is removed, has not reported its address, or is down in a cluster with older nodes.
-func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
+func (m *mesh) peerOf(v View, stale staleRule, b blocks, id string) *dispatchpb.Peer {
 	n, _ := v.Node(id)
-	if !isInMesh(v, n) || n.GetDescription().GetDataAddr() == "" {
+	if !stale.isInMesh(n) || n.GetDescription().GetDataAddr() == "" {
 		return nil
 	}
 	p := &dispatchpb.Peer{
@@ -62,7 +62,7 @@ func (m *mesh) peerOf(v View, b blocks, id string) *dispatchpb.Peer {
 	p.Attachments = attachmentsOn(v, n, func(t *clusterpb.Task) bool {
 		return isRetired(t, n) || b.covers(p, t) && !isExposed(v, t) && !isListed(m.peers[id], t)
 	})
-	markStale(v, n, p)
+	markStale(v, stale, n, p)
 	return p
 }
 

@@ -20,14 +20,14 @@ import (
 
 // nextServices returns the mesh's services, recomputed for the services that may have changed. It returns the existing
 // map if no service has changed.
-func (m *mesh) nextServices(v View, d dirtySet) sharded.Map[[]*dispatchpb.MeshService] {
+func (m *mesh) nextServices(v View, stale staleRule, d dirtySet) sharded.Map[[]*dispatchpb.MeshService] {
 	updated := make(map[string][]*dispatchpb.MeshService)
 	for id := range m.withCallees(v, d.services) {
 		old := m.services.Get(id)
 		// Unchanged entries keep their pointers, so that only real changes are sent.
 		now, spliced := splice{v, id, d.tasks[id]}.services(old)
 		if !spliced {
-			now = keepServices(old, slices.Concat(servicesOf(v, id), containersOn(v, id), balancerEntries(v, id)))
+			now = keepServices(old, slices.Concat(servicesOf(v, id), containersOn(v, stale, id), balancerEntries(v, id)))
 		}
 		if !slices.Equal(old, now) {
 			updated[id] = now

@@ -2,9 +2,11 @@ package plan
 
 import (
 	"slices"
+	"sync"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/dispatch/stalepeer"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -15,26 +17,23 @@ import (
 // in the mesh even when it is marked down, and its peers protect themselves from its outdated tables. See "Stale nodes"
 // in ingress/DESIGN.md.
 
-// keepsStaleNodes reports whether all nodes that receive the mesh can handle stale peers. Descriptions state that only
-// from format 7.
-func keepsStaleNodes(v View) bool {
-	for n := range v.Nodes() {
-		if d := n.GetDescription(); d.GetDataAddr() != "" && !d.GetHandlesStalePeers() && !lifecycle.Down(n) {
-			return false
-		}
-	}
-	return true
+// keepsStaleNodes reports whether all nodes that receive the mesh can handle stale peers.
+func keepsStaleNodes(v View) bool { return stalepeer.AllHandle(v.Nodes()) }
+
+// staleRule returns the result of keepsStaleNodes for one view.
+type staleRule func() bool
+
+// newStaleRule returns a rule that scans the nodes at most once.
+func newStaleRule(v View) staleRule {
+	return sync.OnceValue(func() bool { return keepsStaleNodes(v) })
 }
 
-// staysWhileStale reports whether a node, which may be nil, stays in the mesh without a session. The node itself must
-// handle stale peers too. That proves that every address has an allocation time if it is newer than the node's tables.
-func staysWhileStale(v View, n *clusterpb.Node) bool {
-	return n.GetDescription().GetHandlesStalePeers() && keepsStaleNodes(v)
-}
+// keeps reports whether a node, which may be nil, stays in the mesh without a session.
+func (r staleRule) keeps(n *clusterpb.Node) bool { return stalepeer.IsGuarded(n, r) }
 
 // isInMesh reports whether a node, which may be nil, is a peer of the other nodes.
-func isInMesh(v View, n *clusterpb.Node) bool {
-	return n != nil && (!lifecycle.Down(n) || staysWhileStale(v, n))
+func (r staleRule) isInMesh(n *clusterpb.Node) bool {
+	return n != nil && (!lifecycle.Down(n) || r.keeps(n))
 }
 
 // isRetired reports whether the other nodes must cut a task off, because its node n cannot be requested to stop it.
@@ -43,8 +42,8 @@ func isRetired(t *clusterpb.Task, n *clusterpb.Node) bool {
 }
 
 // markStale completes the entry of a peer that may have no session.
-func markStale(v View, n *clusterpb.Node, p *dispatchpb.Peer) {
-	if lifecycle.Connected(n) || !staysWhileStale(v, n) {
+func markStale(v View, stale staleRule, n *clusterpb.Node, p *dispatchpb.Peer) {
+	if lifecycle.Connected(n) || !stale.keeps(n) {
 		return
 	}
 	p.StaleSince = n.GetStatus().GetStaleSince()

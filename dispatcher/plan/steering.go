@@ -29,9 +29,8 @@ const (
 
 // steering ranks the tasks of one service.
 type steering struct {
-	view View
-	// keepsStale is the result of keepsStaleNodes.
-	keepsStale func() bool
+	view  View
+	stale staleRule
 	// svc is nil if the service was removed and its tasks are stopping.
 	svc         *clusterpb.Service
 	isWithdrawn func(*clusterpb.Task) bool
@@ -40,8 +39,7 @@ type steering struct {
 }
 
 func newSteering(v View, svc *clusterpb.Service) *steering {
-	s := &steering{view: v, svc: svc, isWithdrawn: suspects(svc)}
-	s.keepsStale = sync.OnceValue(func() bool { return keepsStaleNodes(v) })
+	s := &steering{view: v, stale: newStaleRule(v), svc: svc, isWithdrawn: suspects(svc)}
 	if s.isWithdrawn == nil || !canSpare(v, svc, s.isWithdrawn) {
 		s.isWithdrawn = func(*clusterpb.Task) bool { return false }
 	}
@@ -65,7 +63,7 @@ func (s *steering) isEligible(t *clusterpb.Task, n *clusterpb.Node) bool {
 // mayStillServe reports whether a task took connections until its node n was marked down, and should go on doing so.
 func (s *steering) mayStillServe(t *clusterpb.Task, n *clusterpb.Node) bool {
 	isHealthy := t.GetStatus().GetHealth().GetState() != clusterpb.HealthStatus_STATE_UNHEALTHY
-	return lifecycle.Down(n) && lifecycle.Serving(t) && isHealthy && n.GetDescription().GetHandlesStalePeers() && s.keepsStale()
+	return lifecycle.Down(n) && lifecycle.Serving(t) && isHealthy && s.stale.keeps(n)
 }
 
 // servesName reports whether a task on node n gets the connections to a VIP or a DNS name, which lead to all its ports.

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/manager/internal/certificates"
 	"github.com/muster/muster/manager/internal/dnsrecords"
 	"github.com/muster/muster/manager/internal/joinexpiry"
+	"github.com/muster/muster/manager/internal/quarantine"
 	"github.com/muster/muster/manager/internal/release"
 	"github.com/muster/muster/manager/internal/scaledown"
 	"github.com/muster/muster/manager/internal/silences"
@@ -44,8 +45,9 @@ import (
 // behavior. They run in turn in this order. Each sees a state that includes the previous
 // controller's proposals, so a new service is placed in one round. Correctness does not depend on
 // the order, except that the clock must come first.
-func controllers(s *state.State, grants *grant.Ledger, measure scaledown.Measure) []*control.Controller {
+func controllers(s *state.State, grants *grant.Ledger, measure scaledown.Measure, freed *quarantine.Tracker) []*control.Controller {
 	gate := scaledown.NewGate(measure)
+	placement := freed.Guard(scheduler.ControllerSince(s, time.Now()))
 	return []*control.Controller{
 		clock.Controller(),   // sets the clock back if the previous leader's clock was ahead
 		runs.Controller(),    // starts and finishes job runs
@@ -56,7 +58,7 @@ func controllers(s *state.State, grants *grant.Ledger, measure scaledown.Measure
 		enforce.Controller(id.New),                          // moves tasks off nodes that have lost resources
 		rebalance.Controller(id.New),                        // moves tasks to less loaded nodes
 		volumes.ControllerWith(grants),                      // moves volumes; stops the tasks of moving or draining volumes
-		scheduler.ControllerSince(s, time.Now()),            // places tasks and assigns their addresses
+		placement,                                           // places tasks and assigns their addresses
 		standby.Controller(),                                // orders nodes to keep standbys of volumes
 		reaper.Controller(),                                 // deletes old task history
 		stacks.Controller(),                                 // removes objects that stacks no longer need
@@ -82,7 +84,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 		m.cfg.Log.WarnContext(term, "cannot record the log index that the nodes have seen", "err", err)
 	}
 	m.grants.Reset()
-	running := controllers(m.cfg.Store.State(), m.grants, scaledown.Proxies(term, m.proxies))
+	running := controllers(m.cfg.Store.State(), m.grants, scaledown.Proxies(term, m.proxies), m.quarantine)
 	m.running.Store(&running)
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })

@@ -33,6 +33,7 @@ import (
 	"github.com/muster/muster/manager/internal/imagewatch"
 	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/internal/notify"
+	"github.com/muster/muster/manager/internal/quarantine"
 	"github.com/muster/muster/manager/internal/routeapi"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/manager/internal/scaledown"
@@ -78,6 +79,8 @@ import (
 type Config struct {
 	// Store is this manager's replica of the cluster state. [Manager.Run] runs the store.
 	Store *raftstore.Store
+	// Dir is the directory of the store, in which the manager keeps files that are not replicated. It may be empty.
+	Dir string
 	// Dial opens a connection to the control port of another manager. It must not wait for the
 	// connection to be established.
 	Dial func(addr string) (*grpc.ClientConn, error)
@@ -122,6 +125,7 @@ type Manager struct {
 	backupTests   *testrun.Tester
 	imageWatcher  *imagewatch.Watcher
 	grants        *grant.Ledger
+	quarantine    *quarantine.Tracker
 	roles         *membership.Reconciler
 	inside        *forward.Inside // the leader-only services
 	director      director
@@ -152,6 +156,7 @@ func New(cfg Config) (*Manager, error) {
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
 	m.grants = grant.NewLedger()
+	m.quarantine = quarantine.New(cfg.Store, cfg.Dir, cfg.Log.With("part", "quarantine"))
 	m.proxies = routetraffic.NewNodes(cfg.Node)
 	m.findings.Proxies = m.proxies
 	m.findings.Own = cfg.NodeFindings
@@ -180,7 +185,7 @@ func (m *Manager) Register(s grpc.ServiceRegistrar) {
 
 // register registers the leader-only services.
 func (m *Manager) register(s grpc.ServiceRegistrar) {
-	store := m.imageWatcher.WithSnapshots(m.cfg.Store)
+	store := m.imageWatcher.WithSnapshots(m.quarantine.Store())
 	users := api.New(api.Config{
 		ExternalCA: m.cfg.ExternalCA, ImageUpdater: m.imageWatcher, Grantors: m.grantors(),
 		Store: store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
@@ -207,7 +212,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))
 	dispatchpb.RegisterInventoryServiceServer(s, &dispatcher.Inventory{Store: m.cfg.Store, Driver: secretdriver.In(m.cfg.PluginDir).Get, ScratchTasks: m.backupTests.TasksOn})
 	nodepb.RegisterLeaderLeaseServiceServer(s, standby.NewLeaseServer(m.cfg.Store, m.grants))
-	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.cfg.Store})
+	dispatchpb.RegisterEndpointServiceServer(s, &network.Endpoints{Store: m.quarantine.Store()})
 	kubepb.RegisterVolatileServiceServer(s, &kubeapi.VolatileServer{Store: m.cfg.Store})
 	kubepb.RegisterTokenServiceServer(s, tokens.Server{Store: m.cfg.Store})
 	kubepb.RegisterKubeServiceServer(s, &kubeapi.Server{
@@ -308,6 +313,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Go(func() error { return m.inside.Run(ctx) })
 	g.Go(func() error { return m.findings.Run(ctx) })
 	g.Go(func() error { return m.proxies.Run(ctx) })
+	g.Go(func() error { return m.quarantine.Run(ctx) })
 	g.Go(func() error { return m.director.run(ctx) })
 	g.Go(func() error { //nolint:contextcheck // each term has its own context
 		for term := range m.cfg.Store.Leadership() {

@@ -22,6 +22,8 @@ const (
 	relayHeader = "Muster-Relayed-For"
 	// relayDialTimeout limits how long a request waits for the test of a relay that does not respond.
 	relayDialTimeout = 700 * time.Millisecond
+	// localTestLifetime is how long the result of a test is used if the test sends no packet to another node.
+	localTestLifetime = 100 * time.Millisecond
 	// relayPingInterval and relayPingTimeout detect a connection to a dead relay.
 	relayPingInterval, relayPingTimeout = time.Second, 5 * time.Second
 )
@@ -38,7 +40,7 @@ const (
 // lifetime returns how long the result of a test is used. The test is cheap if there is no relay.
 func (s relayState) lifetime() time.Duration {
 	if s == noRelay {
-		return 100 * time.Millisecond
+		return localTestLifetime
 	}
 	return time.Second
 }
@@ -50,6 +52,11 @@ type relay struct {
 	backend *backend
 	last    atomic.Pointer[relayTest]
 	testing sync.Mutex
+
+	// isDown is the result of the last test for a notice, and is used until downUntil. downMu is held during a test.
+	downMu    sync.Mutex
+	isDown    bool
+	downUntil time.Time
 }
 
 type relayTest struct {
@@ -128,7 +135,18 @@ func (r *relay) dial(ctx context.Context, port uint16) error {
 
 // isAbandoned reports whether other nodes report this one as down, while no relay works. r may be nil.
 func (r *relay) isAbandoned(ctx context.Context) bool {
-	return r != nil && r.dial(ctx, reserved.ProxyDownPort) == nil && r.state(ctx) != relayWorks
+	return r != nil && r.isMarkedDown(ctx) && r.state(ctx) != relayWorks
+}
+
+// isMarkedDown tests whether notices arrive, unless a recent result is available.
+func (r *relay) isMarkedDown(ctx context.Context) bool {
+	r.downMu.Lock()
+	defer r.downMu.Unlock()
+	if !time.Now().Before(r.downUntil) {
+		r.isDown = r.dial(ctx, reserved.ProxyDownPort) == nil
+		r.downUntil = time.Now().Add(localTestLifetime)
+	}
+	return r.isDown
 }
 
 // connects reports whether a connection comes from another node's proxy. The kernel admits a connection between two

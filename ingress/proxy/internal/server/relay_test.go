@@ -14,6 +14,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/muster/muster/ingress/internal/reserved"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -78,6 +79,7 @@ func (p staleProxy) open(port uint16, h http.Handler) *httptest.Server {
 	s.StartTLS()
 	p.t.Cleanup(s.Close)
 	p.relay.last.Store(nil)
+	p.relay.downUntil = time.Time{}
 	return s
 }
 
@@ -145,6 +147,23 @@ func TestHealthFailsOnADownNodeWithoutARelay(t *testing.T) {
 	expect("marked down", "503")
 	p.open(reserved.ProxyRelayPort, http.NotFoundHandler())
 	expect("with a relay", "ok\n")
+}
+
+func TestHealthRequestsShareOneTest(t *testing.T) {
+	p := newStaleProxy(t)
+	notices := p.open(reserved.ProxyDownPort, http.NotFoundHandler())
+	start := time.Now()
+	if !p.relay.isAbandoned(t.Context()) {
+		t.Fatal("the notices have no effect")
+	}
+	notices.Close()
+	if !p.relay.isAbandoned(t.Context()) && time.Since(start) < localTestLifetime {
+		t.Error("the second request has tested the port again")
+	}
+	time.Sleep(localTestLifetime)
+	if p.relay.isAbandoned(t.Context()) {
+		t.Error("the result has not expired")
+	}
 }
 
 func TestNoRelayWithoutTheTunnelAddress(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"encoding/hex"
+	"errors"
 	"net"
 	"net/http"
 	"net/netip"
@@ -22,6 +23,8 @@ import (
 const (
 	// dialTimeout limits a connection attempt to a task. It is long enough for one retransmission of the SYN.
 	dialTimeout = 1500 * time.Millisecond
+	// slowDial is the time after which a connection attempt may have been retransmitted, with a margin.
+	slowDial = 900 * time.Millisecond
 	// suspectPeriod is how long a backend is avoided after a failed connection attempt. The managers remove the tasks
 	// of a failed node within about that time.
 	suspectPeriod = 3 * time.Second
@@ -157,13 +160,22 @@ func (b *backend) newTransport(pool *atomic.Pointer[http.Transport]) *http.Trans
 	return t
 }
 
+// errRetired is the result of a slow connection attempt to a task that has left its route meanwhile.
+var errRetired = errors.New("the task has left the route")
+
 func (b *backend) dial(ctx context.Context, network, _ string) (net.Conn, error) {
+	start := time.Now()
 	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, b.authority)
 	if err != nil {
 		if ctx.Err() == nil {
 			b.failedAt.Store(new(time.Now()))
 		}
 		return nil, dialError{err}
+	}
+	// The attempt may have outlasted an outage of this node, during which another service got the task's address.
+	if b.retired.Load() && time.Since(start) > slowDial {
+		_ = conn.Close()
+		return nil, dialError{errRetired}
 	}
 	return conn, nil
 }

@@ -127,3 +127,6 @@ func WithoutDown(w *Want) *Want {
 	live.OtherFamily = slices.DeleteFunc(slices.Clone(w.OtherFamily), isDown)
 	return &live
 }
+
+// MayRelay reports whether a node is a manager that responds.
+func MayRelay(n Node) bool { return n.Manager && !n.Silent }

@@ -44,12 +44,7 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 		return err
 	}
 	for _, f := range filters {
-		var flows []conntrack.Flow
-		err := c.Each(f, func(f *conntrack.Flow) {
-			if now.isStale(f) {
-				flows = append(flows, f.Keep())
-			}
-		})
+		flows, err := collect(c, f, now.isStale)
 		if err != nil {
 			return err
 		}
@@ -58,10 +53,28 @@ func DeleteStale(k *kernel.Handle, old *desired.Want, latest func() *desired.Wan
 			now = newClassifier(is, now.local)
 			flows = slices.DeleteFunc(flows, func(f conntrack.Flow) bool { return !now.isStale(&f) })
 		}
-		for _, f := range flows {
-			if err := c.Delete(f); err != nil && !errors.Is(err, unix.ENOENT) {
-				return err
-			}
+		if err := deleteAll(c, flows); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// collect returns the flows that pass the kernel's filter and match. After an error, it returns those found so far.
+func collect(c *conntrack.Conn, filter conntrack.Filter, matches func(*conntrack.Flow) bool) (flows []conntrack.Flow, err error) {
+	err = c.Each(filter, func(f *conntrack.Flow) {
+		if matches(f) {
+			flows = append(flows, f.Keep())
+		}
+	})
+	return flows, err
+}
+
+// deleteAll deletes the flows that still exist, up to the first error.
+func deleteAll(c *conntrack.Conn, flows []conntrack.Flow) error {
+	for _, f := range flows {
+		if err := c.Delete(f); err != nil && !errors.Is(err, unix.ENOENT) {
+			return err
 		}
 	}
 	return nil

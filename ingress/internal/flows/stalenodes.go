@@ -26,7 +26,7 @@ func relaysOf(w *desired.Want) relays {
 	r := relays{tunnels: make(set.Set[netip.Addr]), marks: make(set.Set[uint32]), areNeeded: w.Leaderless}
 	r.own = set.Of([]netip.Addr{reserved.Tunnel4(w.Self.Index), reserved.Tunnel6(w.Self.Index)})
 	for _, n := range w.Nodes {
-		if n.Manager && !n.Silent {
+		if desired.MayRelay(n) {
 			r.tunnels.Add(reserved.Tunnel4(n.Index))
 			r.tunnels.Add(reserved.Tunnel6(n.Index))
 			r.marks.Add(reserved.NodeMark(n.Index))

@@ -21,19 +21,9 @@ func DeleteUnanswered(w *desired.Want) error {
 		return err
 	}
 	defer func() { go c.Close() }() // as in DeleteStale
-	var unanswered []conntrack.Flow
 	subnets := desired.AllSubnets(w)
-	err = c.Each(conntrack.Filter{Protocol: unix.IPPROTO_TCP}, func(f *conntrack.Flow) {
-		if isUnanswered(f, subnets) {
-			unanswered = append(unanswered, f.Keep())
-		}
-	})
-	for _, f := range unanswered {
-		if failure := c.Delete(f); !errors.Is(failure, unix.ENOENT) {
-			err = errors.Join(err, failure)
-		}
-	}
-	return err
+	unanswered, err := collect(c, conntrack.Filter{Protocol: unix.IPPROTO_TCP}, func(f *conntrack.Flow) bool { return isUnanswered(f, subnets) })
+	return errors.Join(err, deleteAll(c, unanswered))
 }
 
 func isUnanswered(f *conntrack.Flow, subnets []netip.Prefix) bool {

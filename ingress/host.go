@@ -59,29 +59,33 @@ func Overlaps(tasks []netip.Prefix, hostNets []Nearby) (conflicts, wider error) 
 }
 
 // excludeOverlapping returns the desired state without the networks that overlap host networks (see hostnet.Excluded),
-// and makes Attach reject tasks in the excluded networks. It inspects the host only if full is set or the networks have
-// changed.
+// and makes Attach reject tasks in the excluded networks. The result also records the gateways that have an owner.
+// excludeOverlapping inspects the host only if full is set or the networks have changed.
 func (p *Plane) excludeOverlapping(k *kernel.Handle, w *Want, full bool) (*Want, error) {
-	if !full && p.known != nil && reflect.DeepEqual(w.Networks, p.networks) {
-		return desired.WithoutNetworks(w, p.tasks.ExcludedNetworks()), nil
+	if full || p.known == nil || !reflect.DeepEqual(w.Networks, p.networks) {
+		out, gateways, err := p.findOverlapping(k, w)
+		if err != nil {
+			return nil, err
+		}
+		p.tasks.SetExcluded(out)
+		p.networks, p.hostGateways = w.Networks, gateways
 	}
-	out, err := p.findOverlapping(k, w)
-	if err != nil {
-		return nil, err
-	}
-	p.tasks.SetExcluded(out)
-	p.networks = w.Networks
-	return desired.WithoutNetworks(w, out), nil
+	return p.programmed(w), nil
+}
+
+// programmed is like excludeOverlapping, with the results of the last inspection.
+func (p *Plane) programmed(w *Want) *Want {
+	return desired.WithTakenGateways(desired.WithoutNetworks(w, p.tasks.ExcludedNetworks()), p.hostGateways)
 }
 
 // findOverlapping inspects the host and returns the networks that must not be programmed, with the
-// reasons.
-func (p *Plane) findOverlapping(k *kernel.Handle, w *Want) (map[string]error, error) {
+// reasons, and the gateways that belong to the host's networks.
+func (p *Plane) findOverlapping(k *kernel.Handle, w *Want) (excluded map[string]error, gateways []netip.Addr, err error) {
 	hostNets, err := hostnet.List(k)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), hostNets), nil
+	return hostnet.Excluded(w, slices.Concat(w.Tasks, p.tasks.All()), hostNets), hostnet.Gateways(w, hostNets), nil
 }
 
 // exemptFromDocker exempts the data plane's devices from Docker's FORWARD policy. A failure must not block changes to

@@ -91,6 +91,8 @@ type Plane struct {
 	verified   uint32          // the nftables generation at the start of the last successful verification
 	networks   []Network       // the networks last checked against host networks
 	noZones    bool            // the kernel has no conntrack zones
+	// hostGateways are the gateways that were inside host networks at that check.
+	hostGateways []netip.Addr
 
 	connections *census.Census[int]
 	forwarding  probe.Forwarding

@@ -154,7 +154,7 @@ func (l *lab) await(what string, holds func() bool) {
 
 // expect sends a request over TCP and UDP to each address, and compares the start of the response. If the response is
 // "NAME saw", the server must have seen the address at the same position in clients.
-func (l *staleLab) expect(from string, to []netip.Addr, port uint16, want string, clients ...netip.Addr) {
+func (l *lab) expect(from string, to []netip.Addr, port uint16, want string, clients ...netip.Addr) {
 	l.t.Helper()
 	for i, a := range to {
 		full := want

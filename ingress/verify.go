@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -32,7 +33,7 @@ func (p *Plane) Diff(ctx context.Context) ([]string, error) {
 	}
 	defer release()
 	var lines []string
-	w = desired.WithoutNetworks(w, p.tasks.ExcludedNetworks())
+	w = p.programmed(w)
 	err = p.in(func(k *kernel.Handle) error {
 		f, err := p.facts(k, w)
 		if err != nil {
@@ -125,11 +126,11 @@ func (p *Plane) runMeasured(f func(*kernel.Handle) bool) (is bool) {
 // verifyHost checks everything except nftables: the host's properties, devices, addresses, routes,
 // rules, sysctls and task attachments. It also updates the exemption from Docker's policy, which is not in the plan.
 func verifyHost(known *netstate.State, p *Plane, k *kernel.Handle) bool {
-	out, err := p.findOverlapping(k, p.want.Load())
+	out, gateways, err := p.findOverlapping(k, p.want.Load())
 	if err != nil || !maps.EqualFunc(out, p.tasks.ExcludedNetworks(), func(a, b error) bool { return a.Error() == b.Error() }) {
 		return false
 	}
-	if p.updatePerimeter(k) != nil {
+	if !slices.Equal(gateways, p.hostGateways) || p.updatePerimeter(k) != nil {
 		return false
 	}
 	if f, err := p.facts(k, p.knownWant); err != nil || f != p.knownFacts {

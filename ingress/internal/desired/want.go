@@ -59,6 +59,9 @@ type Want struct {
 	// Index is the index of the cluster state that this Want was computed from. The index is reported once the Want is
 	// completely applied.
 	Index uint64
+
+	// takenGateways is set by [WithTakenGateways].
+	takenGateways []netip.Addr
 }
 
 // Listener is a port on which a process listens.

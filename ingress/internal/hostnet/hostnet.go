@@ -167,3 +167,15 @@ func inTunnel(p netip.Prefix) bool {
 	}
 	return slices.ContainsFunc(reserved.TunnelRanges(), func(t netip.Prefix) bool { return t.Overlaps(p) && p.Bits() >= t.Bits() })
 }
+
+// Gateways returns the gateways of the Want's subnets that are inside a conflicting host network. Such an address is often
+// that of the host itself or of its router.
+func Gateways(w *desired.Want, hostNets []Network) (addrs []netip.Addr) {
+	for _, subnet := range desired.AllSubnets(w) {
+		gateway := desired.GatewayOf(subnet)
+		if slices.ContainsFunc(hostNets, func(n Network) bool { return n.conflictsWith(subnet) && n.Prefix.Contains(gateway) }) {
+			addrs = append(addrs, gateway)
+		}
+	}
+	return addrs
+}

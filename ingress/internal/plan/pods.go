@@ -33,7 +33,7 @@ func podAccessOf(w *desired.Want) (p podAccess) {
 	if len(p.subnets) == 0 { // the network overlaps a host network
 		return p
 	}
-	p.gateway = gatewayOf(p.subnets[0])
+	p.gateway = desired.GatewayOf(p.subnets[0])
 	if w.HostPods {
 		p.hostClient = reserved.Tunnel4(w.Self.Index)
 	}

@@ -46,7 +46,7 @@ func (r *tableBuilder) putRelay(w *desired.Want, devices []Overlay) {
 // canRelay reports whether a node is a manager that all overlays reach.
 func canRelay(n desired.Node, devices []Overlay) bool {
 	needsKey := devices[len(devices)-1].encrypted
-	return n.Manager && !n.Silent && (!needsKey || n.Key != wireguard.Key{})
+	return desired.MayRelay(n) && (!needsKey || n.Key != wireguard.Key{})
 }
 
 func (r *tableBuilder) putManager(n desired.Node, o Overlay) {
@@ -103,7 +103,9 @@ func (r *tableBuilder) putStale(w *desired.Want, devices []Overlay) {
 		}
 	}
 	for _, subnet := range r.subnets {
-		ruleset.PutGateway(r.Table, gatewayOf(subnet))
+		if gateway, isFree := desired.FreeGateway(w, subnet); isFree {
+			ruleset.PutGateway(r.Table, gateway)
+		}
 	}
 	for _, u := range w.Unknown {
 		for _, a := range cidr.OfFamily(u.Addrs, r.v6) {
@@ -125,22 +127,22 @@ func (r *tableBuilder) putUnknownClient(w *desired.Want, devices []Overlay, inde
 	if cidr.Contains(encryptedSubnets(w, r.v6), client) {
 		o = devices[len(devices)-1]
 	}
+	gateway, isFree := desired.FreeGateway(w, r.subnets[i])
 	for _, tunnel := range cidr.OfFamily(o.Tunnels(index), r.v6) {
-		if o.carriesPorts() {
-			ruleset.PutUnknownAs(r.Table, tunnel, client, gatewayOf(r.subnets[i]))
+		if o.carriesPorts() && isFree {
+			ruleset.PutUnknownAs(r.Table, tunnel, client, gateway)
 		} else {
 			ruleset.PutUnknownTo(r.Table, tunnel, client)
 		}
 	}
 }
 
-// gatewayOf returns host number 1 of a subnet, which the allocator never assigns.
-func gatewayOf(subnet netip.Prefix) netip.Addr { return subnet.Addr().Next() }
-
 // planGateways adds routes to the gateways for a loose reverse-path filter. The connection mark routes the replies.
 func planGateways(s *netstate.State, w *desired.Want) {
 	for _, subnet := range desired.Subnets(w, false) {
-		s.Routes.Add(placeholderRoute(gatewayOf(subnet)))
+		if gateway, isFree := desired.FreeGateway(w, subnet); isFree {
+			s.Routes.Add(placeholderRoute(gateway))
+		}
 	}
 }
 

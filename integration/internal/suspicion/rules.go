@@ -197,7 +197,8 @@ func (j judge) checkFailure(s sample) rule {
 	callerMayBeGone := fromTask && tasksMayStop
 	afterLimit := s.start.After(j.repaired.Add(repairLimit))
 	// A link is up before the command that repairs it has returned.
-	linkMayBeUp := !j.isVictimReachable() && s.start.After(j.repaired.Add(-j.repairTook))
+	isLinkFault := j.effect == linkLost || j.effect == linkFlaps
+	linkMayBeUp := isLinkFault && s.start.After(j.repaired.Add(-j.repairTook))
 	switch {
 	case callerMayBeGone:
 		return notPromised

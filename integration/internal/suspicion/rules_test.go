@@ -57,6 +57,8 @@ func TestVerdicts(t *testing.T) {
 		}},
 		{name: "an early hang after a power loss", effect: powerLost, requests: []sample{failed(3, peer, viaPort, everywhere, hung)}, want: beforeLimit},
 		{name: "a late hang after a power loss", effect: powerLost, requests: []sample{failed(5, peer, viaPort, everywhere, hung)}, want: deadNode},
+		{name: "a hang while a link comes up", effect: linkLost, requests: []sample{failed(59.5, peer, viaPort, everywhere, hung)}, want: beforeLimit},
+		{name: "a hang while a host boots", effect: powerLost, requests: []sample{failed(59.5, peer, viaPort, everywhere, hung)}, want: deadNode},
 		{name: "a failure during an update", updated: true, want: duringChange, requests: []sample{
 			answered(31, peer, elsewhere, v2), failed(40, victim, viaPort, elsewhere, hung),
 		}},
@@ -74,7 +76,7 @@ func TestVerdicts(t *testing.T) {
 			services := []service{{name: elsewhere, version: oldVersion}, {name: single, version: oldVersion}, {name: everywhere, version: oldVersion}}
 			r := &record{
 				victim: victim, singleTask: "original", effect: tc.effect, before: services, after: slices.Clone(services),
-				started: at(0), repaired: at(60), settled: at(70), samples: tc.requests,
+				started: at(0), repaired: at(60), repairTook: time.Second, settled: at(70), samples: tc.requests,
 			}
 			if tc.updated {
 				r.after[0].version = newVersion

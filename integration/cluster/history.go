@@ -123,8 +123,8 @@ func (c *Cluster) check(w referenceLog) {
 // checker checks a sequence of states.
 type checker struct {
 	before *state.State
-	// drained holds the nodes that were at some point drained, shut down, relabeled, or given a taint that evicts
-	// running tasks. A task that moves off such a node may run at the same time as its replacement.
+	// drained holds the nodes that were at some point relabeled, or evicted their tasks.
+	// A task that moves off such a node may run at the same time as its replacement.
 	drained map[string]bool
 	// wasDown are the nodes that were ever down.
 	wasDown map[string]bool
@@ -139,13 +139,10 @@ func (c *checker) next(now *state.State) (problems []string) {
 	before := c.before
 	c.before = now
 	for n := range now.Nodes() {
-		old, _ := before.Node(n.GetId())
+		old, existed := before.Node(n.GetId())
 		c.wasDown[n.GetId()] = c.wasDown[n.GetId()] || lifecycle.Down(n)
-		relabelled := !maps.Equal(old.GetSpec().GetLabels(), n.GetSpec().GetLabels())
-		expels := len(constraint.Expelling(constraint.Taints(n), nil)) > 0
-		if n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN || n.GetDescription().GetStopping() || expels || relabelled {
-			c.drained[n.GetId()] = true
-		}
+		relabelled := existed && !maps.Equal(old.GetSpec().GetLabels(), n.GetSpec().GetLabels())
+		c.drained[n.GetId()] = c.drained[n.GetId()] || relabelled || evictsTasks(now, n)
 	}
 	problems = append(append(problems, portConflicts(now)...), addressViolations(now)...)
 	slots := make(map[string]*clusterpb.Task)
@@ -166,6 +163,15 @@ func (c *checker) next(now *state.State) (problems []string) {
 		slots[key] = t
 	}
 	return problems
+}
+
+// evictsTasks reports whether a node has tasks, and is drained, is shutting down or has a taint that evicts them. Every node
+// is drained while it joins, but has no tasks then.
+func evictsTasks(s *state.State, n *clusterpb.Node) bool {
+	isDrained := n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN
+	expels := len(constraint.Expelling(constraint.Taints(n), nil)) > 0
+	evicts := isDrained || expels || n.GetDescription().GetStopping()
+	return evicts && len(slices.Collect(s.TasksOn(n.GetId()))) > 0
 }
 
 // stopsOnSuspicion reports the last serving task of a stateless service if it was stopped because its node is down,

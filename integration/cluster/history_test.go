@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/muster/muster/manager/control/controltest"
@@ -24,6 +26,31 @@ func TestRemovalInFavorOfDownNodeIsReported(t *testing.T) {
 		w.Apply(state.SetDesired(removed, lifecycle.Remove, "any reason"))
 		if got := stopsOnSuspicion(before, w.State); len(got) != want {
 			t.Errorf("removing the task on the node that is %s gave %q, want %d problems", removed, got, want)
+		}
+	}
+}
+
+func TestOnlyADrainWithTasksExcusesTwoTasksInASlot(t *testing.T) {
+	for hasTask, want := range map[bool]int{false: 1, true: 0} {
+		w, checked := controltest.New(t), newChecker()
+		w.Put("web", func(*clusterpb.ServiceSpec) {})
+		w.AddNode("a")
+		w.AddNode("b")
+		create := func(node string) {
+			w.Apply(state.CreateTask(&clusterpb.Task{Id: node, ServiceId: "web", Slot: 1, NodeId: node, Desired: lifecycle.Running}))
+		}
+		if hasTask {
+			create("a")
+		}
+		for _, a := range []clusterpb.NodeSpec_Availability{clusterpb.NodeSpec_AVAILABILITY_DRAIN, clusterpb.NodeSpec_AVAILABILITY_ACTIVE} {
+			w.EditNode("a", func(s *clusterpb.NodeSpec) { s.Availability = a })
+			checked.next(w.State)
+		}
+		create("a")
+		create("b")
+		got := slices.DeleteFunc(checked.next(w.State), func(p string) bool { return !strings.HasPrefix(p, "two tasks") })
+		if len(got) != want {
+			t.Errorf("after a drain with a task (%v): got %q, want %d problems", hasTask, got, want)
 		}
 	}
 }

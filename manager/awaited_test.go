@@ -24,7 +24,7 @@ func TestNodesThatNeverConnect(t *testing.T) {
 	}
 	put("worker", clusterpb.NodeRole_NODE_ROLE_WORKER)
 	put("manager", clusterpb.NodeRole_NODE_ROLE_MANAGER) // must not be removed, because it may be a voter
-	leaderControllers := controllers(w.State, grant.NewLedger(), nil, nil)
+	leaderControllers := controllers(w.State, grant.NewLedger(), nil)
 	start := time.Now()
 	late := start.Add(20 * time.Minute)
 	for _, tt := range []struct {

@@ -63,7 +63,7 @@ func hollowCluster(b *testing.B, nodes int) (store *raftstore.Store, stop func()
 	ctx, cancel := context.WithCancel(b.Context())
 	var g errgroup.Group
 	g.Go(func() error {
-		return control.Run(ctx, store, log, controllers(store.State(), grant.NewLedger(), nil, nil)...)
+		return control.Run(ctx, store, log, controllers(store.State(), grant.NewLedger(), nil)...)
 	})
 	g.Go(func() error { return d.Lead(ctx) })
 	g.Go(func() error {

@@ -26,7 +26,7 @@ type twoLeaders struct {
 
 func newClusterWithFastClock(t *testing.T) *twoLeaders {
 	t.Helper()
-	w := &twoLeaders{World: controltest.New(t), t: t, controllers: controllers(state.NewState(), grant.NewLedger(), nil, nil)}
+	w := &twoLeaders{World: controltest.New(t), t: t, controllers: controllers(state.NewState(), grant.NewLedger(), nil)}
 	w.Now = time.Now().Add(24 * time.Hour)
 	w.Apply(state.CreateCluster(&raftpb.CreateCluster{Id: "c", GossipKeys: [][]byte{[]byte("a"), []byte("b")}}))
 	w.AddNode("n1")
@@ -36,7 +36,7 @@ func newClusterWithFastClock(t *testing.T) *twoLeaders {
 
 // correctClock switches to a new leader with a correct clock.
 func (w *twoLeaders) correctClock() {
-	w.controllers = controllers(w.State, grant.NewLedger(), nil, nil)
+	w.controllers = controllers(w.State, grant.NewLedger(), nil)
 	w.Now = time.Now()
 }
 

@@ -17,7 +17,6 @@ import (
 	"github.com/muster/muster/manager/internal/joinexpiry"
 	"github.com/muster/muster/manager/internal/quarantine"
 	"github.com/muster/muster/manager/internal/release"
-	"github.com/muster/muster/manager/internal/scaledown"
 	"github.com/muster/muster/manager/internal/silences"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/trafficcheck"
@@ -45,30 +44,29 @@ import (
 // behavior. They run in turn in this order. Each sees a state that includes the previous
 // controller's proposals, so a new service is placed in one round. Correctness does not depend on
 // the order, except that the clock must come first.
-func controllers(s *state.State, grants *grant.Ledger, measure scaledown.Measure, freed *quarantine.Tracker) []*control.Controller {
-	gate := scaledown.NewGate(measure)
+func controllers(s *state.State, grants *grant.Ledger, freed *quarantine.Tracker) []*control.Controller {
 	placement := freed.Guard(scheduler.ControllerSince(s, time.Now()))
 	return []*control.Controller{
-		clock.Controller(),   // sets the clock back if the previous leader's clock was ahead
-		runs.Controller(),    // starts and finishes job runs
-		release.Controller(), // lets the next services of a deploy start
-		gate.Fill(fill.ControllerSince(id.New, time.Now())), // fills the slots of services
-		gate.Hold(update.Controller(id.New, time.Now())),    // updates outdated slots
-		restart.Controller(),                                // starts replacements when they are due
-		enforce.Controller(id.New),                          // moves tasks off nodes that have lost resources
-		rebalance.Controller(id.New),                        // moves tasks to less loaded nodes
-		volumes.ControllerWith(grants),                      // moves volumes; stops the tasks of moving or draining volumes
-		placement,                                           // places tasks and assigns their addresses
-		standby.Controller(),                                // orders nodes to keep standbys of volumes
-		reaper.Controller(),                                 // deletes old task history
-		stacks.Controller(),                                 // removes objects that stacks no longer need
-		membership.Controller(time.Now()),                   // removes nodes that joined and never connected
-		joinexpiry.Controller(),                             // deletes expired and used join tokens
-		silences.Controller(),                               // deletes the silences that have ended
-		login.Controller(),                                  // deletes expired logins
-		gossipkeys.Controller(),                             // rotates the gossip keys
-		ca.Controller(),                                     // finishes a rotation of the root certificate
-		tokens.Controller(),                                 // replaces the key for pods' tokens along with the root
+		clock.Controller(),                       // sets the clock back if the previous leader's clock was ahead
+		runs.Controller(),                        // starts and finishes job runs
+		release.Controller(),                     // lets the next services of a deploy start
+		fill.ControllerSince(id.New, time.Now()), // fills the slots of services
+		update.Controller(id.New, time.Now()),    // updates outdated slots
+		restart.Controller(),                     // starts replacements when they are due
+		enforce.Controller(id.New),               // moves tasks off nodes that have lost resources
+		rebalance.Controller(id.New),             // moves tasks to less loaded nodes
+		volumes.ControllerWith(grants),           // moves volumes; stops the tasks of moving or draining volumes
+		placement,                                // places tasks and assigns their addresses
+		standby.Controller(),                     // orders nodes to keep standbys of volumes
+		reaper.Controller(),                      // deletes old task history
+		stacks.Controller(),                      // removes objects that stacks no longer need
+		membership.Controller(time.Now()),        // removes nodes that joined and never connected
+		joinexpiry.Controller(),                  // deletes expired and used join tokens
+		silences.Controller(),                    // deletes the silences that have ended
+		login.Controller(),                       // deletes expired logins
+		gossipkeys.Controller(),                  // rotates the gossip keys
+		ca.Controller(),                          // finishes a rotation of the root certificate
+		tokens.Controller(),                      // replaces the key for pods' tokens along with the root
 
 		standby.FailoverController(id.New, time.Now()), // starts automatic failovers
 	}
@@ -84,7 +82,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 		m.cfg.Log.WarnContext(term, "cannot record the log index that the nodes have seen", "err", err)
 	}
 	m.grants.Reset()
-	running := controllers(m.cfg.Store.State(), m.grants, scaledown.Proxies(term, m.proxies), m.quarantine)
+	running := controllers(m.cfg.Store.State(), m.grants, m.quarantine)
 	m.running.Store(&running)
 	g, term := errgroup.WithContext(term)
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })

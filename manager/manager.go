@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -36,7 +37,6 @@ import (
 	"github.com/muster/muster/manager/internal/quarantine"
 	"github.com/muster/muster/manager/internal/routeapi"
 	"github.com/muster/muster/manager/internal/routetraffic"
-	"github.com/muster/muster/manager/internal/scaledown"
 	"github.com/muster/muster/manager/internal/silences"
 	"github.com/muster/muster/manager/internal/tokens"
 	volumebackup "github.com/muster/muster/manager/internal/volume/backup"
@@ -189,7 +189,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users := api.New(api.Config{
 		ExternalCA: m.cfg.ExternalCA, ImageUpdater: m.imageWatcher, Grantors: m.grantors(),
 		Store: store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
-		Preview: m.preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate, Findings: serviceWarnings,
+		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate, Findings: serviceWarnings,
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,
 	})
 	users.Register(s)
@@ -235,9 +235,8 @@ func AuthenticatePod(ctx context.Context, store *raftstore.Store, token string) 
 }
 
 // preview wraps the orchestrators' preview for the API, which does not import them.
-func (m *Manager) preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot {
-	tasks := scaledown.Tasks(st, next, scaledown.Proxies(context.Background(), m.proxies))
-	return update.Preview(svc, next, tasks, st)
+func preview(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot {
+	return update.Preview(svc, next, slices.Collect(st.TasksOf(next.GetId())), st)
 }
 
 // serviceWarnings describes the problems of the cluster that will keep services from starting or being reached.

@@ -13,12 +13,8 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
-const (
-	// recentCrash is how long a task must stay up before an earlier crash of its slot no longer counts.
-	recentCrash = 10 * time.Minute
-	// startGrace is how long a slot with its own data may take to start before that is a defect.
-	startGrace = time.Minute
-)
+// recentCrash is how long a task must stay up before an earlier crash of its slot no longer counts.
+const recentCrash = 10 * time.Minute
 
 // defects is a set of reasons to remove a slot. Each reason outweighs all earlier ones together.
 type defects uint8
@@ -42,7 +38,10 @@ func scaleDown(svc *clusterpb.Service, slots []Slot, keep uint32, nodes Nodes) (
 		return nil
 	}
 	if hasDataPerSlot(svc.GetSpec().GetTask()) {
-		return membersToRetire(svc, slots, nodes)[:excess]
+		// Operators retire the highest member of a database before they scale down. Any other slot still has its data.
+		gone = slices.Clone(slots[keep:])
+		slices.Reverse(gone)
+		return gone
 	}
 	alike, dates := make(map[defects][]Slot), NewDates(svc, nodes)
 	for _, s := range slots {
@@ -62,32 +61,6 @@ func hasDataPerSlot(t *clusterpb.TaskSpec) bool {
 		source := m.GetBind().GetSource() + m.GetVolume().GetVolume().GetName() + m.GetVolume().GetSubpath()
 		return strings.Contains(source, ".Task.Slot") || strings.Contains(source, ".Task.Ordinal")
 	})
-}
-
-// membersToRetire orders slots that have their own data: broken slots first, then the highest numbers. Operators retire
-// the highest member of a database before they scale down, so neither history nor placement may change the order.
-func membersToRetire(svc *clusterpb.Service, slots []Slot, nodes Nodes) []Slot {
-	var broken, working []Slot
-	for _, s := range slices.Backward(slots) {
-		if outageOf(s, nodes) != 0 && !isStarting(s, svc.GetUpdatedAt().AsTime()) {
-			broken = append(broken, s)
-		} else {
-			working = append(working, s)
-		}
-	}
-	return append(broken, working...)
-}
-
-// isStarting reports whether a slot has just begun to start, after at most one crash.
-func isStarting(s Slot, now time.Time) bool {
-	t := s.Newest()
-	since := t.GetCreatedAt()
-	if t.GetCrashedAt() != nil {
-		since = t.GetCrashedAt()
-	}
-	awaitsListener := len(listening.Silent(t)) > 0 && !listening.Stopped(t)
-	starts := t.GetRunningAt() == nil || lifecycle.Recovering(t) || awaitsListener
-	return starts && max(t.GetAttempt(), t.GetCrashStreak()) <= 1 && now.Sub(since.AsTime()) < startGrace
 }
 
 // outageOf returns the defect that keeps a slot from serving its clients now or soon, or 0.

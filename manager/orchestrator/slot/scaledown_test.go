@@ -71,24 +71,24 @@ func TestScaleDownReadsPortsAndSparesMembers(t *testing.T) {
 		{Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: "/srv/{{ .Task.Ordinal }}"}}},
 	}
 	for name, tt := range map[string]struct {
-		edit                func(first *clusterpb.Task)
-		stateless, withData string
+		edit      func(first *clusterpb.Task)
+		stateless string
 	}{
-		"closed its port":         {ports([]uint32{80}, 80), "1", "1"},
-		"closed one of its ports": {ports([]uint32{80, 9090}, 80), "1", "1"},
-		"never listened":          {ports(nil, 80), "1", "1"},
-		"is not the leader":       {ports([]uint32{80}, 9090), "1", "3"},
-		"shares its node":         {func(first *clusterpb.Task) { first.NodeId = "b" }, "2", "3"},
-		"was replaced":            {func(first *clusterpb.Task) { first.Attempt, first.RunningAt = 1, ago(time.Minute) }, "1", "3"},
+		"closed its port":         {ports([]uint32{80}, 80), "1"},
+		"closed one of its ports": {ports([]uint32{80, 9090}, 80), "1"},
+		"never listened":          {ports(nil, 80), "1"},
+		"is not the leader":       {ports([]uint32{80}, 9090), "1"},
+		"shares its node":         {func(first *clusterpb.Task) { first.NodeId = "b" }, "2"},
+		"was replaced":            {func(first *clusterpb.Task) { first.Attempt, first.RunningAt = 1, ago(time.Minute) }, "1"},
 		"restarted in place long ago": {func(first *clusterpb.Task) {
 			first.Status.Containers = []*clusterpb.ContainerStatus{{Restarts: 1}}
-		}, "1", "3"},
+		}, "1"},
 		"is restarting in place": {func(first *clusterpb.Task) {
 			first.CrashStreak, first.CrashedAt, first.Status.Unready = 1, ago(time.Second), true
-		}, "1", "3"},
-		"is being replaced":  {starting(1, time.Second), "1", "3"},
-		"does not come back": {starting(1, startGrace), "1", "1"},
-		"keeps crashing":     {starting(2, time.Second), "1", "1"},
+		}, "1"},
+		"is being replaced":  {starting(1, time.Second), "1"},
+		"does not come back": {starting(1, time.Minute), "1"},
+		"keeps crashing":     {starting(2, time.Second), "1"},
 	} {
 		slots := group(t, "1:running@a 2:running@b 3:running@c")
 		for _, s := range slots {
@@ -104,8 +104,8 @@ func TestScaleDownReadsPortsAndSparesMembers(t *testing.T) {
 			t.Errorf("slot 1 %s: slot %s goes, want %s", name, got, tt.stateless)
 		}
 		for _, m := range mounts {
-			if got := goes(m); got != tt.withData {
-				t.Errorf("slot 1 %s, with %v: slot %s goes, want %s", name, m, got, tt.withData)
+			if got := goes(m); got != "3" {
+				t.Errorf("slot 1 %s, with %v: slot %s goes, want 3", name, m, got)
 			}
 		}
 	}

@@ -60,8 +60,8 @@ type group struct {
 	unplaced []*unplacedTask
 	// reasonDeferred is set if an update of a pending reason was deferred because the previous update is too recent.
 	reasonDeferred bool
-	// recordsCodes is set if the state format has TaskStatus.reason.
-	recordsCodes bool
+	// recordsCodes is set if the state format has TaskStatus.reason, and recordsRejections if it has TaskStatus.rejections.
+	recordsCodes, recordsRejections bool
 }
 
 // unplacedTask is a task that currently fits on no node.

@@ -94,7 +94,7 @@ func plan(s *state.State, pending []*group, cache caches, limit int, now time.Ti
 		p.holdForRetries(level[0].priority)
 		start := len(changes)
 		for _, g := range level {
-			g.recordsCodes = feature.ObstacleCodes.In(s.Cluster())
+			g.recordsCodes, g.recordsRejections = feature.ObstacleCodes.In(s.Cluster()), feature.RejectionCodes.In(s.Cluster())
 			changes = append(changes, c.place(g, free, now)...)
 			changes = append(changes, c.overflow(s, g, free, now)...)
 		}
@@ -165,7 +165,9 @@ func (c *cluster) place(g *group, free *allocator.Pass, now time.Time) (changes 
 	}
 	noNode := g.explain(g.rejections)
 	for _, u := range g.unplaced {
-		u.reason = cmp.Or(u.reason, noNode)
+		if u.reason.text == "" {
+			u.reason = noNode
+		}
 	}
 	return changes
 }
@@ -207,8 +209,11 @@ func (c *cluster) placeTask(g *group, t *clusterpb.Task, free *allocator.Pass, n
 // written too recently.
 func (g *group) recordPendingReason(t *clusterpb.Task, reason pendingReason, now time.Time) []*raftpb.Change {
 	status := t.GetStatus()
+	if !g.recordsRejections {
+		reason.rejections = nil
+	}
 	if status.GetState() == lifecycle.Pending {
-		if status.GetErr() == reason.text {
+		if status.GetErr() == reason.text && slices.Equal(status.GetRejections(), reason.rejections) {
 			return nil
 		}
 		if now.Sub(status.GetAt().AsTime()) < reasonInterval {
@@ -221,7 +226,7 @@ func (g *group) recordPendingReason(t *clusterpb.Task, reason pendingReason, now
 		next = new(clusterpb.TaskStatus)
 	}
 	next.State, next.Err, next.At = lifecycle.Pending, reason.text, timestamppb.New(now)
-	next.Reason = clusterpb.TaskStatus_REASON_UNSPECIFIED
+	next.Reason, next.Rejections = clusterpb.TaskStatus_REASON_UNSPECIFIED, reason.rejections
 	if g.recordsCodes {
 		next.Reason = reason.code
 	}

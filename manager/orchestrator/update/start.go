@@ -74,7 +74,8 @@ func (p *planner) replace(s slot.Slot) []*raftpb.Change {
 	}
 	kept := p.taskToKeep(s)
 	t := slot.Current(p.svc).Successor(p.id(), s, s.Newest(), p.now)
-	t.DesiredReason, t.Canary = priorObstacle(p.svc, s, p.nodes.Node), p.inCanaryPhase()
+	prior := priorObstacle(p.svc, s, p.nodes.Node)
+	t.DesiredReason, t.PriorRejections, t.Canary = prior.GetErr(), prior.GetRejections(), p.inCanaryPhase()
 	awaited := cmp.Or(kept, s.LastToStop(p.nodes.Node))
 	if alongside := p.inCanaryPhase() || kept != nil && p.overlaps(); !alongside && awaited != nil {
 		t.Predecessor = awaited.GetId()

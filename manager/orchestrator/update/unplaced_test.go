@@ -185,3 +185,19 @@ func TestCanarySkipsSlotOfDownNode(t *testing.T) {
 	s.run()
 	s.expect(canaryWaits, "3 v1, 1 v2", "") // the task of the down node is still recorded as running
 }
+
+func TestDeferralComparesRejectionCodes(t *testing.T) {
+	for cores, want := range map[int64]clusterpb.UpdateStatus_State{100: completed, 1: paused} {
+		s := start(t, 0, nil, reserve(100)).withNewestFormat()
+		s.Put("web", replicas(1))
+		s.run()
+		s.AddNode("d") // changes the count in the scheduler's message
+		s.Put("web", func(spec *clusterpb.ServiceSpec) {
+			spec.Task.Reservations = &clusterpb.Resources{NanoCpus: cores * 1e9, MemoryBytes: 1 << 50}
+		})
+		s.run()
+		if got := s.status().GetState(); got != want {
+			t.Errorf("with %d cores and too much memory, the rollout is %s, want %s", cores, got, want)
+		}
+	}
+}

@@ -95,7 +95,7 @@ func awaitedBy(svc *clusterpb.Service) []string {
 func (b *board) follow(ctx context.Context, api clients, i int, t Target, wait Wait, followed *sync.Map) error {
 	var outcome strings.Builder
 	f := newFollower(&command.Env{Err: &outcome}, api, t.Service, Options{Goal: t.Goal, Quiet: wait.Quiet, Timeout: wait.Timeout})
-	f.stack = t.Stack
+	f.stack, f.urgent = t.Stack, b
 	f.isFollowed = func(name string) bool {
 		_, ok := followed.Load(name)
 		return ok

@@ -43,7 +43,10 @@ func count(r converge.Report) string {
 	if r.Job {
 		return fmt.Sprintf("%d of %d complete, %d running", r.Completed, r.Desired, r.Running)
 	}
-	if r.Before > 0 || rollout.IsUnderWay(r.Phase) {
+	switch isRollback := rollout.IsRollback(r.Phase); {
+	case r.Before > 0 && isRollback:
+		return fmt.Sprintf("%d of %d on the earlier version, %d running", r.Running, r.Desired, r.Running+r.Before)
+	case r.Before > 0, rollout.IsUnderWay(r.Phase) && !isRollback:
 		return fmt.Sprintf("%d of %d updated, %d running", r.Running, r.Desired, r.Running+r.Before)
 	}
 	return fmt.Sprintf("%d of %d running", r.Running, r.Desired)

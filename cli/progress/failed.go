@@ -73,6 +73,9 @@ func (f *follower) remedies() string {
 		back = fmt.Sprintf(`choose a spec from "muster service history %s" for "muster service rollback --to",`, f.name)
 	}
 	if guard.HasPaused(f.seen.GetService(), slices.Values(f.seen.GetTasks())) {
+		if guard.HasOnlyErrors(f.report.Traffic) {
+			return back
+		}
 		return fmt.Sprintf("%s or continue with %q", back, guard.Override(f.seen.GetService()))
 	}
 	return fmt.Sprintf(`%s or continue with "muster service resume %s"`, back, f.name)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"time"
 
@@ -63,7 +64,7 @@ func newClients(conn grpc.ClientConnInterface) clients {
 func newFollower(env *command.Env, api clients, svc *clusterpb.Service, opts Options) *follower {
 	f := &follower{
 		env: env, api: api, opts: opts, id: svc.GetId(), name: svc.GetSpec().GetName(),
-		nodes: make(map[string]string),
+		nodes: make(map[string]string), urgent: env.Err,
 	}
 	v := view{f.name, f.nodeName}
 	switch {
@@ -104,6 +105,9 @@ type follower struct {
 	placementTimeout time.Duration
 	// beforeRestart is the number of the spec that undoes the rollout, if that is only a restart.
 	beforeRestart uint64
+	// urgent gets the warnings of a quiet wait that must not be buffered until its end.
+	urgent            io.Writer
+	hasReportedOutage bool
 	// isFollowed reports whether the command is also waiting for another service. It is nil for a single service.
 	isFollowed func(name string) bool
 }
@@ -159,6 +163,7 @@ func (f *follower) show(ctx context.Context) error {
 	now := time.Now()
 	f.fetchNodeNames(ctx)
 	f.checkFirstStarts()
+	f.warnOutage(ctx, now)
 	if !f.report.Idle {
 		f.drawer.draw(withoutCauses(f.report, f.seen.GetService()))
 	}

@@ -50,9 +50,6 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 		if text := guardReason(svc, number, s); text != "" {
 			s.setReason(text)
 		}
-		if slices.ContainsFunc(bySlot[number], awaitsListener) && rollout.TakesSlots(svc.GetUpdate().GetState()) && s.Reason != "" {
-			s.setReason(guard.WithOverride(svc, s.Reason))
-		}
 		list = append(list, s)
 	}
 	slices.SortFunc(canaries, func(a, b *clusterpb.Task) int { return cmp.Compare(a.GetSlot(), b.GetSlot()) })
@@ -86,10 +83,6 @@ func guardReason(svc *clusterpb.Service, number uint32, s Slot) string {
 
 // setReason sets a reason that is not a failure.
 func (s *Slot) setReason(text string) { s.Reason, s.Activity = text, text }
-
-func awaitsListener(t *clusterpb.Task) bool {
-	return lifecycle.Wanted(t) && t.GetStatus().GetState() == lifecycle.Starting && len(listening.Missed(t)) > 0
-}
 
 func isStopping(t *clusterpb.Task) bool {
 	return t.GetStatus().GetState() == lifecycle.Running && t.GetDesired() > lifecycle.Running

@@ -162,7 +162,7 @@ func (t *Tracker) evaluate(svc *clusterpb.Service, full, gaveUp bool, ids string
 	case !rollout.HasNone(state) && rollout.Failed(svc.GetUpdate()) > 0:
 		return Flawed, 0 // the rollout counted failed slots, even if their tasks are running now
 	case !rollout.HasNone(state) && guard.HasMoreErrors(svc):
-		return Flawed, 0 // no guard stops a return to an earlier version
+		return Flawed, 0 // no guard stops a rollback
 	}
 	if !full {
 		t.running, t.since = "", time.Time{}

@@ -117,9 +117,9 @@ func suspects(svc *clusterpb.Service) func(*clusterpb.Task) bool {
 	u := svc.GetUpdate()
 	verdict, version := u.GetTraffic(), svc.GetSpecVersion()
 	failed := verdict.GetResult() == clusterpb.TrafficVerdict_RESULT_FAILED
-	warmsUp := verdict.GetResult() == clusterpb.TrafficVerdict_RESULT_WARMING_UP && guard.ChecksTraffic(svc)
+	warmsUp := verdict.GetResult() == clusterpb.TrafficVerdict_RESULT_WARMING_UP && guard.StopsForTraffic(svc)
 	switch {
-	case warmsUp && !rollout.IsOver(u.GetState()) && guard.ChangeOf(svc) != guard.Return:
+	case warmsUp && !rollout.IsOver(u.GetState()):
 		return func(t *clusterpb.Task) bool {
 			return t.GetSpecVersion() == version && !guard.ServingSince(t).Before(verdict.GetWarmingSince().AsTime())
 		}

@@ -63,7 +63,8 @@ var migrations = []Workload{
 	{
 		Name: "Uptime Kuma migrates behind a 200 page", Replicas: 1, Order: stopFirst, Volume: true,
 		First: serve(after(5, 3001).except("/", http.StatusFound)).
-			at(routed(3001).path("/push"), routed(3001).every(5), routed(3001).over(WebSocket).every(2)).checking(3001),
+			at(routed(3001).path("/push"), routed(3001).every(5), routed(3001).over(WebSocket).every(2)).
+			with(Check{Port: 3001, StartPeriod: minutes + 30*time.Second}),
 		Update: serve(after(5, 3001).except("/", http.StatusFound).reopening(time.Second).
 			warming(minutes, http.StatusNotFound, Statuses{HealthPath: http.StatusOK, "/": http.StatusOK})),
 	},
@@ -75,11 +76,19 @@ var migrations = []Workload{
 	},
 	{
 		Name: "Kibana stops everywhere and migrates", Interface: Stack, Replicas: 2, Order: stopFirst, AllAtOnce: true,
-		First: serve(after(15, 5601).warming(3*time.Second, http.StatusServiceUnavailable, nil)).
-			at(routed(5601), routed(5601).path("/status").every(10)),
-		Update: serve(after(15, 5601).warming(minutes, http.StatusServiceUnavailable, nil)),
+		NeedsOverride: true, First: kibana, Update: migratingKibana,
+	},
+	{
+		Name: "Kibana declares its migration", Interface: Stack, Replicas: 2, Order: stopFirst, AllAtOnce: true,
+		First: kibana.with(Check{Port: 5601, Readiness: true, StartPeriod: 2 * minutes}), Update: migratingKibana,
 	},
 }
+
+var (
+	kibana = serve(after(15, 5601).warming(3*time.Second, http.StatusServiceUnavailable, nil)).
+		at(routed(5601), routed(5601).path("/status").every(10))
+	migratingKibana = serve(after(15, 5601).warming(minutes, http.StatusServiceUnavailable, nil))
+)
 
 var movedPorts = []Workload{
 	{
@@ -195,7 +204,6 @@ var addedPorts = []Workload{
 	},
 	{
 		Name: "Frigate adds a port with a login", Interface: Stack, Replicas: 1, Order: stopFirst, Volume: true,
-		NeedsOverride: true,
 		First: open(3, 8554, 8555).and(after(3, 5000).warming(12*time.Second, http.StatusInternalServerError, nil)).
 			at(routed(5000), internal(5000).every(1), published(8554).over(Events).every(2), published(8555).unused()).
 			checking(5000),

@@ -140,7 +140,7 @@ var (
 var responses = []Workload{
 	{Name: "page that always responds with 500", Replicas: 3, First: serve(brokenPage).at(route, brokenRoute)},
 	{
-		Name: "undo to a version with a broken page", Interface: Kubernetes, Replicas: 2,
+		Name: "undo to a version with a broken page", Interface: Kubernetes, Replicas: 2, UndoNeedsOverride: true,
 		First: serve(brokenPage).at(route, brokenRoute), Update: serve(web),
 	},
 	{Name: "login wall", Replicas: 2, First: serve(responding(http.StatusUnauthorized)).at(route)},

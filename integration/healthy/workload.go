@@ -31,6 +31,8 @@ type Workload struct {
 	Update Version
 	// NeedsOverride marks an update that no guard can tell from a bad release.
 	NeedsOverride bool
+	// UndoNeedsOverride marks a Deployment whose first version is clearly worse than its second.
+	UndoNeedsOverride bool
 	// Short marks the workloads that CI runs.
 	Short bool
 }
@@ -207,6 +209,8 @@ type Check struct {
 	// Protocol is HTTP, GRPC or TCP.
 	Protocol  Protocol
 	Readiness bool
+	// StartPeriod replaces the default of one minute. A Deployment has none.
+	StartPeriod time.Duration
 }
 
 // The contract between the program, its deployment and its clients.

@@ -1,6 +1,7 @@
 package twins
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -143,6 +144,9 @@ func checkTarget(check healthy.Check) (kind, target string) {
 		return "http", port + healthy.HealthPath
 	}
 }
+
+// startPeriod returns the start period of a check.
+func startPeriod(check healthy.Check) string { return cmp.Or(check.StartPeriod, time.Minute).String() }
 
 // when returns the items if the condition holds.
 func when(condition bool, items ...string) []string {

@@ -174,8 +174,8 @@ func (d releaseDeployer) serviceEntry(p versionedPart) string {
 		},
 		when(p.Nginx == nil, "environment: "+mapping(variables), "secrets: [{source: token, target: "+healthy.SecretFile+"}]"),
 		when(p.Site != "", fmt.Sprintf("ports: ['%d:%d']", d.publishedPort(site), p.Port)),
-		when(p.Check.Port != 0, "healthcheck: {"+checkTiming+"}"),
-		when(p.ProcessCheck, "healthcheck: {test: "+test+", "+checkTiming+"}"),
+		when(p.Check.Port != 0, "healthcheck: {"+checkTiming(p.Check)+"}"),
+		when(p.ProcessCheck, "healthcheck: {test: "+test+", "+checkTiming(p.Check)+"}"),
 		when(p.Migrates, "restart: 'no'"))
 }
 

@@ -66,7 +66,7 @@ func (d serviceDeployer) versionFlags(suffix string, endpoints []healthy.Endpoin
 		prefix = "--readiness-"
 	}
 	kind, target := checkTarget(check)
-	return append(flags, when(check.Port != 0, prefix+kind+"="+target, prefix+"start-period=1m", prefix+"start-interval=1s")...)
+	return append(flags, when(check.Port != 0, prefix+kind+"="+target, prefix+"start-period="+startPeriod(check), prefix+"start-interval=1s")...)
 }
 
 func (d serviceDeployer) restart(ctx context.Context) error {

@@ -13,7 +13,6 @@ import (
 )
 
 const (
-	checkTiming = "start_period: 1m, start_interval: 1s"
 	// guardsOff is the entry of x-muster that a twin has in each service.
 	guardsOff = "update_config: {traffic_check: false}"
 )
@@ -81,14 +80,19 @@ func (d stackDeployer) composeFile() string {
 			"    ports: " + list(ports),
 			"    volumes: " + list(mounts),
 		},
-		when(hasHealthCheck, "    healthcheck: {"+checkTiming+"}"),
+		when(hasHealthCheck, "    healthcheck: {"+checkTiming(check)+"}"),
 		[]string{"    x-muster:", "      routes: " + list(routes)},
 		when(hasHealthCheck, fmt.Sprintf("      healthcheck: {%s: '%s'}", kind, target)),
-		when(check.Readiness, fmt.Sprintf("      readiness: {%s: '%s', %s}", kind, target, checkTiming)),
+		when(check.Readiness, fmt.Sprintf("      readiness: {%s: '%s', %s}", kind, target, checkTiming(check))),
 		when(!d.guarded, "      "+guardsOff),
 		[]string{"    deploy:"},
 		when(d.replicas == 0, "      mode: global"),
 		when(d.replicas > 0, "      replicas: "+strconv.Itoa(d.replicas)),
 		when(len(settings) > 0, "      update_config: "+mapping(settings)),
 	), "\n")
+}
+
+// checkTiming returns the Compose keys that let a check pass as soon as the program has started.
+func checkTiming(check healthy.Check) string {
+	return "start_period: " + startPeriod(check) + ", start_interval: 1s"
 }

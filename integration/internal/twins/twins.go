@@ -39,22 +39,27 @@ type operation struct {
 	// change, if set, edits the desired state before the operation runs.
 	change func(*deployment)
 	run    func(deployer, context.Context) error
-	// overridable is set if a workload may need the override for this operation.
-	overridable bool
+	// needsOverride, if set, reports whether a workload needs the override for this operation.
+	needsOverride func(healthy.Workload) bool
 	// crowded is set if all tasks of the cluster are replaced at once.
 	crowded bool
 }
 
 var (
 	update = operation{
-		name: "update", run: deployer.update, overridable: true,
-		change: func(d *deployment) { d.number = 2 },
+		name: "update", run: deployer.update,
+		needsOverride: func(w healthy.Workload) bool { return w.NeedsOverride },
+		change:        func(d *deployment) { d.number = 2 },
 	}
 	restart   = operation{name: "restart", run: deployer.restart}
 	scaleUp   = operation{name: "scale up", run: deployer.scale, change: func(d *deployment) { d.replicas++ }}
 	scaleDown = operation{name: "scale down", run: deployer.scale, change: func(d *deployment) { d.replicas-- }}
 	rotate    = operation{name: "secret rotation", run: deployer.rotate, change: func(d *deployment) { d.secret = 2 }}
-	rollBack  = operation{name: "rollback", run: deployer.rollBack, change: func(d *deployment) { d.number, d.secret = 1, 1 }}
+	rollBack  = operation{
+		name: "rollback", run: deployer.rollBack,
+		needsOverride: func(w healthy.Workload) bool { return w.UndoNeedsOverride },
+		change:        func(d *deployment) { d.number, d.secret = 1, 1 },
+	}
 )
 
 // Compare takes the workloads of a table and their twins through all operations.
@@ -238,7 +243,7 @@ func (op operation) perform(ctx context.Context, d *deployment) error {
 	}
 	d.syncClients()
 	attempt := op.run
-	if op.overridable && d.NeedsOverride && d.guarded {
+	if op.needsOverride != nil && op.needsOverride(d.Workload) && d.guarded {
 		attempt = func(_ deployer, ctx context.Context) error { return op.runWithOverride(ctx, d) }
 	}
 	if err := attempt(d.deployer, ctx); err != nil {

@@ -138,11 +138,12 @@ func withStoppedVersions(t *testing.T, versions map[string]stoppedVersion, f fun
 			t.Run(name+" "+kind, func(t *testing.T) {
 				withGuardedSite(t, inStack, func(s guardedSite) {
 					const override = "muster service resume --ignore-guards app_web"
-					if out := s.deploy(v.status, v.siteVersion); !strings.Contains(out, override) {
-						s.T().Errorf("the output does not name the override:\n%s", out)
+					failsEveryRequest := v.setting == serverError
+					if out := s.deploy(v.status, v.siteVersion); strings.Contains(out, override) == failsEveryRequest {
+						s.T().Errorf("the output must name the override unless every request fails:\n%s", out)
 					}
 					why := s.Nodes["m1"].MusterWith(s.ctx, "", "service", "why", "app_web").Out
-					if !strings.Contains(why, override) || strings.Contains(why, "muster service resume app_web") {
+					if !strings.Contains(why, override) && !v.rollsBack || strings.Contains(why, "muster service resume app_web") {
 						s.T().Errorf("the diagnosis does not name only the override:\n%s", why)
 					}
 					s.expectNoError()
@@ -205,14 +206,56 @@ func TestRollbackToAWorseVersionCompletesAndFails(t *testing.T) {
 	}
 }
 
-func TestReturnToASpecThatHasRunIsNotStopped(t *testing.T) {
-	for _, bad := range []string{closedPort, serverError} {
-		withRepairedSite(t, false, bad, func(s guardedSite) {
-			s.deploy(exitFailed, siteVersion{setting: bad}) // the site is clearly worse
-			s.expectRunning(bad)
-			if state := s.Service("app_web").GetUpdate().GetState(); state != scenario.Completed {
-				s.T().Errorf("the return to %s is %s", bad, state)
-			}
+func TestPortCheckDoesNotHoldAReturn(t *testing.T) {
+	withRepairedSite(t, false, closedPort, func(s guardedSite) {
+		s.run(0, "", "service update --route-rm web.test app_web")
+		s.run(0, "", "service update -d --env-rm BUILD --env-add "+closedPort+" app_web")
+		time.Sleep(80 * time.Second) // each task gets 30 s for a listener
+		s.expectRunning(closedPort)
+		if state := s.Service("app_web").GetUpdate().GetState(); state != scenario.Completed {
+			s.T().Errorf("the return is %s", state)
+		}
+	})
+}
+
+func TestReturnToAWorseVersionKeepsItsFailureAction(t *testing.T) {
+	for _, inStack := range []bool{false, true} {
+		withRepairedSite(t, inStack, serverError, func(s guardedSite) {
+			s.deploy(exitRolledBack, siteVersion{setting: serverError, rollsBack: true})
+			s.expectRunning("BUILD=2")
 		})
 	}
+}
+
+func TestReturnThatIsNoWorsePasses(t *testing.T) {
+	withGuardedSite(t, true, func(s guardedSite) {
+		s.deploy(0, siteVersion{setting: serverError, unguarded: true})
+		s.deploy(0, siteVersion{setting: "STATUS=501"})
+		s.deploy(0, siteVersion{setting: serverError, rollsBack: true})
+		s.deploy(0, siteVersion{setting: "BUILD=1", rollsBack: true})
+		s.expectNoError()
+	})
+}
+
+func TestRestartDoesNotExemptARolledBackVersion(t *testing.T) {
+	withGuardedSite(t, false, func(s guardedSite) {
+		s.deploy(0, siteVersion{setting: closedPort, unguarded: true})
+		s.run(0, "", "service update --force app_web")
+		s.run(0, "", "service rollback app_web")
+		s.deploy(exitTimedOut, siteVersion{setting: closedPort})
+		s.expectNoError()
+	})
+}
+
+func TestStackRollbackOfAConfigIsARollback(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		s := guardedSite{Cluster: c, ctx: ctx}
+		for _, content := range []string{"one", "two"} {
+			s.run(0, "{services: {web: {image: site, configs: [token]}}, configs: {token: {content: "+content+"}}}", "stack deploy -c - app")
+		}
+		s.run(0, "", "stack rollback app")
+		if state := s.Service("app_web").GetUpdate().GetState(); state != scenario.RollbackCompleted {
+			s.T().Errorf("the rollout is %s", state)
+		}
+	})
 }

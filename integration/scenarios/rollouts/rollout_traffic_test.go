@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -85,7 +86,11 @@ func TestVersionThatReturnsErrorsIsStopped(t *testing.T) {
 				}
 				r.awaitState(tt.want)
 				time.Sleep(time.Minute) // a paused version must not keep failing requests
-				if errors := stop(); errors >= 30 {
+				limit := 30
+				if tt.replicas == 1 && tt.cfg.GetOrder() != clusterpb.UpdateConfig_ORDER_START_FIRST {
+					limit += 20 * int(guard.DefaultWarmUp.Seconds()) // no other task can take the requests during the warm-up
+				}
+				if errors := stop(); errors >= limit {
 					t.Errorf("%d requests failed", errors)
 				}
 				if v := r.Service("web").GetUpdate().GetTraffic(); v.GetResult() != clusterpb.TrafficVerdict_RESULT_FAILED {

@@ -40,15 +40,6 @@ func ChangeOf(svc *clusterpb.Service) Change {
 	return Return
 }
 
-// IsRotation reports whether a service's rollout changes nothing but the revisions of its secrets and configs.
-func IsRotation(svc *clusterpb.Service) bool {
-	before := rollout.Retreat(svc)
-	if before != nil {
-		before.Files = svc.GetFiles()
-	}
-	return version.Same(before, rollout.Present(svc))
-}
-
 // ChecksPorts reports whether the port check applies to a service's current rollout.
 func ChecksPorts(svc *clusterpb.Service) bool {
 	return listening.IsChecked(svc.GetSpec()) && !svc.GetUpdate().GetIgnoreGuards()
@@ -57,6 +48,12 @@ func ChecksPorts(svc *clusterpb.Service) bool {
 // ChecksTraffic reports whether the traffic check applies to a service's current rollout.
 func ChecksTraffic(svc *clusterpb.Service) bool {
 	return !svc.GetSpec().GetUpdate().GetIgnoreTraffic() && !svc.GetUpdate().GetIgnoreGuards()
+}
+
+// StopsForTraffic reports whether the traffic check may hold or fail a service's current rollout. Only a rollback is exempt,
+// because it is the way out of a bad release. Its verdict is still reported.
+func StopsForTraffic(svc *clusterpb.Service) bool {
+	return ChecksTraffic(svc) && !rollout.IsRollback(svc.GetUpdate().GetState())
 }
 
 // Override returns the command that turns off the guards of a service's current rollout.
@@ -82,19 +79,17 @@ func ServingSince(t *clusterpb.Task) time.Time {
 	return ready
 }
 
-// IsWarmingUp reports whether the traffic check has not yet decided if the first errors of a version are a warm-up.
-func IsWarmingUp(v *clusterpb.TrafficVerdict) bool {
-	return v.GetResult() == clusterpb.TrafficVerdict_RESULT_WARMING_UP || v.GetResult() == clusterpb.TrafficVerdict_RESULT_RETRYING
-}
-
-// RetryPeriod is the longest wait for responses after a warm-up.
-const RetryPeriod = 30 * time.Second
-
 // HasMoreErrors reports whether the traffic check finds a service's current spec clearly worse than the one before it.
 func HasMoreErrors(svc *clusterpb.Service) bool {
 	u := svc.GetUpdate()
 	// An automatic rollback carries the verdict on the update that it undoes.
 	return u.GetTraffic().GetResult() == clusterpb.TrafficVerdict_RESULT_FAILED && !u.GetAutomaticRollback() && ChecksTraffic(svc)
+}
+
+// HasOnlyErrors reports whether a version has failed the traffic check without a single good response. Nobody should be
+// advised to continue with it.
+func HasOnlyErrors(v *clusterpb.TrafficVerdict) bool {
+	return v.GetResult() == clusterpb.TrafficVerdict_RESULT_FAILED && v.GetErrors() == v.GetRequests()
 }
 
 // HasPaused reports whether a guard has paused a service's update. tasks must include those of the failed slots.

@@ -1,7 +1,6 @@
 package trafficcheck
 
 import (
-	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/task/guard"
@@ -18,14 +17,10 @@ func trialOf(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]res
 	t := trial{stored: u.GetTraffic(), now: now, newestStart: u.GetStartedAt().AsTime()}
 	t.next, t.sinceStart = withoutNodeFaults(byVersion[svc.GetSpecVersion()]), now.Sub(u.GetStartedAt().AsTime())
 	t.elapsed = min(t.sinceStart, now.Sub(u.GetResumedAt().AsTime()), now.Sub(t.stored.GetRetryAt().AsTime()))
-	cfg, change := rollout.Config(svc), guard.ChangeOf(svc)
-	t.isRestart, t.deadline = change == guard.Restart, spec.ProgressDeadline(cfg)
-	t.isRotation = guard.IsRotation(svc)
-	isOnlyReplica := u.GetSlots() == 1
-	t.rollsBack = isOnlyReplica && change == guard.NewVersion && cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
-	t.mayMigrate = spec.HasWritableStorage(svc.GetSpec().GetTask()) || len(spec.AnonymousVolumes(svc)) > 0 || spec.Parallelism(cfg) == 0
+	t.allowance = allowanceOf(svc)
+	isPrevious := baselineOf(svc)
 	for version, responses := range byVersion {
-		if isPrevious(svc, version) {
+		if isPrevious(version) {
 			t.previous = append(t.previous, responses...)
 		}
 	}
@@ -33,7 +28,7 @@ func trialOf(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]res
 		if n, _ := st.Node(task.GetNodeId()); !lifecycle.TakesConnections(task, n) {
 			continue
 		}
-		t.overlapping = t.overlapping || isPrevious(svc, task.GetSpecVersion())
+		t.overlapping = t.overlapping || isPrevious(task.GetSpecVersion())
 		if since := guard.ServingSince(task); task.GetSpecVersion() == svc.GetSpecVersion() && since.After(t.newestStart) {
 			t.newestStart = since
 		}
@@ -41,21 +36,20 @@ func trialOf(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]res
 	return t
 }
 
-// isPrevious reports whether a spec version stands for the last spec that was fully rolled out. A task that a rollback or
-// a change of placement has left alone has an older version of that spec. A rollback is compared with whatever
-// served before it.
-func isPrevious(svc *clusterpb.Service, version uint64) bool {
-	switch {
-	case version == svc.GetSpecVersion():
-		return false
-	case rollout.IsRollback(svc.GetUpdate().GetState()):
-		return true
-	case rollout.FellShort(svc, version):
-		return false
+// baselineOf returns a predicate for the spec versions with which a rollout is compared. A new version is compared with the
+// last spec that was fully rolled out. A task that a rollback or a change of placement has left alone has an older version
+// of that spec. A return to an earlier version is compared with whatever serves now.
+func baselineOf(svc *clusterpb.Service) func(specVersion uint64) bool {
+	excluded := map[uint64]bool{svc.GetSpecVersion(): true}
+	if guard.ChangeOf(svc) != guard.Return {
+		last := rollout.Retreat(svc)
+		for _, r := range svc.GetHistory() {
+			isLast := r.GetSpecVersion() == last.GetSpecVersion() ||
+				spec.SameButPlacement(r.GetSpec().GetTask(), last.GetSpec().GetTask(), r.GetImages(), last.GetImages())
+			if !isLast || rollout.FellShort(svc, r.GetSpecVersion()) {
+				excluded[r.GetSpecVersion()] = true
+			}
+		}
 	}
-	last := rollout.Retreat(svc)
-	return !slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool {
-		return r.GetSpecVersion() == version && version != last.GetSpecVersion() &&
-			!spec.SameButPlacement(r.GetSpec().GetTask(), last.GetSpec().GetTask(), r.GetImages(), last.GetImages())
-	})
+	return func(specVersion uint64) bool { return !excluded[specVersion] }
 }

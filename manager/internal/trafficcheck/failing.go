@@ -15,9 +15,9 @@ const (
 	failingMemory = time.Minute
 )
 
-// noteFailingVersions updates the lists of outgoing versions that have failed their last requests without exception. A
-// version is failing only if the current one serves, because both may depend on something that is down. It stays listed
-// until it serves again.
+// noteFailingVersions updates a rollback's lists of outgoing versions that have failed their last requests without
+// exception. A version is failing only if the current one serves, because both may depend on something that is down. It
+// stays listed until it serves again.
 func noteFailingVersions(status *clusterpb.UpdateStatus, current uint64, byVersion map[uint64][]response) {
 	// The versions that have answered show how long a request may take. Without any, long polls look like a hang.
 	hang, hasAnswers := minOverdue, false

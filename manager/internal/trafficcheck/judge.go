@@ -3,6 +3,7 @@ package trafficcheck
 import (
 	"cmp"
 	"maps"
+	"net/http"
 	"slices"
 	"time"
 
@@ -28,6 +29,8 @@ type response struct {
 	client, resource, port, status uint32
 	// rejected is set for a 4xx status or a redirect loop.
 	failed, rejected bool
+	// static is set if the request names a script, a style sheet, a font or an image.
+	static bool
 	// open is set while the client waits, and abandoned if it has left. withWaits decides whether these have failed.
 	open, abandoned bool
 	// node numbers the node whose proxy has sent the request.
@@ -86,7 +89,11 @@ func compare(e evidence) *clusterpb.TrafficVerdict {
 
 // withRejections counts the 4xx statuses of both versions as errors if the new version serves almost no request, as with a
 // wrong document root. Otherwise such a status is the client's fault, or the intended effect of the release.
+//
+// A missing static file is neither an error nor a success, because each version's pages request the files of its own build.
 func (e evidence) withRejections() evidence {
+	isMissingFile := func(r response) bool { return r.static && r.status == http.StatusNotFound && !r.failed }
+	e.next, e.previous = without(e.next, isMissingFile), without(e.previous, isMissingFile)
 	strict := e.countingRejections(func(response) bool { return true })
 	if next := within(strict.next, e.elapsed); len(next) > 0 && tallyOf(next).rate() >= rejectingShare {
 		return strict

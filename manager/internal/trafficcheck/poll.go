@@ -156,6 +156,7 @@ func (p *poller) responses(now time.Time) map[uint64][]response {
 				age: now.Sub(r.receivedAt) + time.Duration(s.GetAgeMillis())*time.Millisecond + wait, wait: wait,
 				client: s.GetClient(), resource: s.GetResource(), port: s.GetPort(), status: s.GetStatus(), node: uint32(i),
 				failed: s.GetFailed(), rejected: s.GetRejected(), open: s.GetOpen(), abandoned: s.GetAbandoned(),
+				static: s.GetStaticFile(),
 			})
 		}
 	}

@@ -142,7 +142,7 @@ func nextStatus(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]
 	if !needsVerdict(st, svc, now) {
 		return status
 	}
-	if !rollout.IsOver(status.GetState()) {
+	if status.GetState() == clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED {
 		noteFailingVersions(status, svc.GetSpecVersion(), byVersion)
 	}
 	if v := nextVerdict(st, svc, byVersion, now); v != nil {

@@ -10,13 +10,13 @@ import (
 	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 )
 
 const (
-	// shortWarmUp is the time in which the errors of a new task do not fail an update.
-	shortWarmUp = 10 * time.Second
-	// longWarmUp replaces it if most errors are those of a server that is still starting.
-	longWarmUp = 30 * time.Second
+	// firstRetry is the age of a task at its second trial. Most warm-ups are over by then.
+	firstRetry = 10 * time.Second
 	// maxRetried limits the requests that a retry waits for.
 	maxRetried = 100
 )
@@ -28,13 +28,22 @@ type trial struct {
 	stored *clusterpb.TrafficVerdict
 	// newestStart is when the youngest new task began to serve.
 	newestStart time.Time
-	// isRestart is set if both sides run the same version, and isRotation if only secrets or configs differ. mayMigrate is
-	// set if the service has data, or is updated all at once. deadline is the rollout's progress deadline.
-	isRestart, isRotation, mayMigrate bool
-	deadline                          time.Duration
-	now                               time.Time
-	// rollsBack is set if a failure restores the previous version of the only replica.
-	rollsBack bool
+	allowance
+	now time.Time
+}
+
+// allowance is how long the errors of a new task do not fail its rollout.
+type allowance struct {
+	// warmUp applies to all errors. migration applies to 502 and 503, and is 0 for a service without data.
+	warmUp, migration time.Duration
+}
+
+func allowanceOf(svc *clusterpb.Service) allowance {
+	a := allowance{warmUp: guard.WarmUp(svc)}
+	if guard.MayMigrate(svc) { // a migration takes as long as there is data, and a rollback would interrupt it
+		a.migration = spec.ProgressDeadline(rollout.Config(svc))
+	}
+	return a
 }
 
 // verdict returns the trial's current verdict, which may be the stored one.
@@ -63,8 +72,7 @@ func (t trial) concludeRetry(v *clusterpb.TrafficVerdict) *clusterpb.TrafficVerd
 	persists := next.errors > 0 && 2*next.rate() >= first.rate() && next.rate() >= 2*previous.rate()
 	isRefuted := !persists && !pacing.IsDoubtful(v)
 	if next.requests == 0 { // only the first errors are known
-		kinds := kindsOf(within(t.next, t.sinceStart))
-		isRefuted = t.isRestart || kinds.areMostly(kinds.unavailable)
+		isRefuted = t.isMostlyUnavailable()
 	}
 	switch {
 	case isRefuted && (hasEnough || isOver):
@@ -73,60 +81,42 @@ func (t trial) concludeRetry(v *clusterpb.TrafficVerdict) *clusterpb.TrafficVerd
 		return t.stored
 	}
 	failed := proto.CloneOf(t.stored)
-	failed.Result = clusterpb.TrafficVerdict_RESULT_FAILED
+	failed.Result, failed.WarmUpEndsAt = clusterpb.TrafficVerdict_RESULT_FAILED, nil
 	return failed
 }
 
 // nextRetry returns the start of the next trial, or false if this one began after the youngest task's warm-up. Trials start
-// at a task age of 10 s, 30 s, and then every 30 s. Each costs a few failed requests.
+// at a task age of 10 s, at each multiple of 30 s, and at the end of the warm-up. Each costs a few failed requests.
 func (t trial) nextRetry() (time.Time, bool) {
-	age := t.now.Add(-t.elapsed).Sub(t.newestStart)
-	next := shortWarmUp
-	if age >= shortWarmUp {
-		next = age.Truncate(longWarmUp) + longWarmUp
+	age, limit := t.now.Add(-t.elapsed).Sub(t.newestStart), t.limit()
+	next := firstRetry
+	if age >= firstRetry {
+		next = age.Truncate(guard.RetryPeriod) + guard.RetryPeriod
 	}
-	return t.newestStart.Add(next), next <= t.warmUp()
+	return t.newestStart.Add(min(next, limit)), age < limit
 }
 
-// errorKinds counts the requests that were not served.
-type errorKinds struct{ all, unanswered, unavailable, notFound int }
+// limit returns how long the errors of the new version may last without failing the update.
+func (t trial) limit() time.Duration {
+	if t.migration > t.warmUp && t.isMostlyUnavailable() {
+		return t.migration
+	}
+	return t.warmUp
+}
 
-func kindsOf(responses []response) (k errorKinds) {
-	for _, r := range responses {
-		switch {
-		case r.isServed():
-			continue
-		case r.status == http.StatusNotFound:
-			k.notFound++
-		case r.isUnavailable():
-			k.unavailable++
-		case r.status == 0:
-			k.unanswered++
+// isMostlyUnavailable reports whether most errors of the new version are 502 or 503. It considers all trials, because a
+// server may refuse connections for a moment at the end of its start.
+func (t trial) isMostlyUnavailable() bool {
+	errors, unavailable := 0, 0
+	for _, r := range within(t.withRejections().next, t.sinceStart) {
+		if r.failed {
+			errors++
 		}
-		k.all++
+		if r.isUnavailable() {
+			unavailable++
+		}
 	}
-	return k
-}
-
-func (k errorKinds) areMostly(n int) bool { return 2*n > k.all }
-
-// warmUp returns how long the errors of the new version may last without failing the update. It considers all trials,
-// because a start may have several phases.
-func (t trial) warmUp() time.Duration {
-	k := kindsOf(within(t.next, t.sinceStart))
-	isStarting := k.areMostly(k.unavailable + k.unanswered)
-	// Loading or migrating data takes as long as there is data, and a rollback would interrupt it. A migration page may
-	// respond with 404 on the application's paths. That is accepted only if a failure would protect no old task.
-	loadsData := t.mayMigrate && (k.areMostly(k.unavailable) || !t.overlapping && k.areMostly(k.notFound))
-	switch {
-	case t.isRestart, t.isRotation && isStarting, loadsData:
-		return max(t.deadline, longWarmUp)
-	case isStarting:
-		return longWarmUp
-	case t.rollsBack && !t.overlapping && !t.isRotation: // no old task would take the requests meanwhile, but a rollback would
-		return 0
-	}
-	return shortWarmUp
+	return 2*unavailable > errors
 }
 
 // isUnavailable reports whether a response is typical of a server that is still starting.
@@ -137,7 +127,7 @@ func (r response) isUnavailable() bool {
 // withoutWarmUp returns the evidence on a completed rollout. A task that starts later, as in a scale-up, also gets its
 // warm-up. Once the verdict is FAILED, every error counts.
 func (t trial) withoutWarmUp() evidence {
-	e, warmAt := t.evidence, t.newestStart.Add(longWarmUp)
+	e, warmAt := t.evidence, t.newestStart.Add(t.warmUp)
 	if !isFailed(t.stored) {
 		e.next = without(e.next, func(r response) bool { return r.isUnavailable() && t.now.Add(-r.age).Before(warmAt) })
 	}
@@ -148,11 +138,14 @@ func (t trial) withoutWarmUp() evidence {
 func (t trial) waitingUntil(failed *clusterpb.TrafficVerdict, retryAt time.Time) *clusterpb.TrafficVerdict {
 	v := proto.CloneOf(failed)
 	v.RetryAt = timestamppb.New(retryAt)
+	if isFailed(v) {
+		v.WarmUpEndsAt = timestamppb.New(t.newestStart.Add(t.limit()))
+	}
 	switch {
 	case !retryAt.After(t.now):
 		v.Result, v.WarmingSince = clusterpb.TrafficVerdict_RESULT_RETRYING, nil
 	case isFailed(v):
-		v.Result, v.WarmingSince = clusterpb.TrafficVerdict_RESULT_WARMING_UP, timestamppb.New(t.newestStart.Add(-shortWarmUp/2))
+		v.Result, v.WarmingSince = clusterpb.TrafficVerdict_RESULT_WARMING_UP, timestamppb.New(t.newestStart.Add(-firstRetry/2))
 	}
 	return v
 }

@@ -23,17 +23,20 @@ type request struct {
 	wait, patience time.Duration
 	status         uint32
 	resource       uint32
+	static         bool
 }
 
 // server returns a request to a task of the given age.
 type server func(random *rand.Rand, age time.Duration) request
 
 func answers(status uint32) server {
-	return func(*rand.Rand, time.Duration) request { return request{10 * time.Millisecond, never, status, 0} }
+	return func(*rand.Rand, time.Duration) request {
+		return request{wait: 10 * time.Millisecond, patience: never, status: status}
+	}
 }
 
 func hangs(patience time.Duration) server {
-	return func(*rand.Rand, time.Duration) request { return request{never, patience, 0, 0} }
+	return func(*rand.Rand, time.Duration) request { return request{wait: never, patience: patience} }
 }
 
 func warmsUp(period time.Duration, meanwhile server) server {
@@ -51,10 +54,22 @@ func longPolls(share float64, others server, resource func(*rand.Rand) uint32) s
 		if random.Float64() >= share {
 			return others(random, age)
 		}
-		r := request{20*time.Second + time.Duration(random.Int64N(int64(5*time.Second))), never, http.StatusOK, resource(random)}
+		r := request{20*time.Second + time.Duration(random.Int64N(int64(5*time.Second))), never, http.StatusOK, resource(random), false}
 		if random.IntN(4) == 0 {
 			r.patience = time.Second + time.Duration(random.Int64N(int64(4*time.Second)))
 		}
+		return r
+	}
+}
+
+// withFiles responds to each request for a page with page, and to 20 in 21 requests, those for static files, with files.
+func withFiles(page, files server) server {
+	return func(random *rand.Rand, age time.Duration) request {
+		if random.IntN(21) == 0 {
+			return page(random, age)
+		}
+		r := files(random, age)
+		r.resource, r.static = 1+random.Uint32N(20), true
 		return r
 	}
 }
@@ -77,7 +92,7 @@ type sent struct {
 
 func responsesAt(all []sent, now time.Duration) (responses []response) {
 	for _, s := range all {
-		r := response{age: now - s.at, wait: min(s.wait, s.patience, now-s.at), client: s.client, resource: s.resource}
+		r := response{age: now - s.at, wait: min(s.wait, s.patience, now-s.at), client: s.client, resource: s.resource, static: s.static}
 		switch r.wait {
 		case s.wait:
 			r.status, r.failed, r.rejected = s.status, s.status >= 500 || s.status == brokenConnection, s.status/100 == 4
@@ -107,7 +122,7 @@ func (s firstSlot) run(seed uint64) (v *clusterpb.TrafficVerdict, now time.Durat
 		}
 		t := s.trial
 		t.evidence = evidence{next: responsesAt(byVersion[true], now), previous: responsesAt(byVersion[false], now), sinceStart: now, overlapping: !s.alone}
-		t.stored, t.newestStart, t.now, t.deadline = v, start, start.Add(now), 2*time.Minute
+		t.stored, t.newestStart, t.now, t.warmUp = v, start, start.Add(now), max(t.warmUp, guard.DefaultWarmUp)
 		t.elapsed = min(now, t.now.Sub(v.GetRetryAt().AsTime()))
 		v = t.verdict()
 		if isFailed(v) || !guard.IsWarmingUp(v) && now >= max(monitor, pacing.VerdictWait(v)) {
@@ -122,44 +137,44 @@ func TestHealthyVersionsPass(t *testing.T) {
 	equal := func(s server, alone bool) firstSlot {
 		return firstSlot{previous: s, next: s, perSecond: 10, alone: alone}
 	}
-	restart, migration := equal(warmsUp(70*time.Second, answers(500)), false), equal(warmsUp(70*time.Second, answers(503)), true)
-	restart.trial.isRestart, migration.trial.mayMigrate = true, true
-	rotation, quiet := equal(warmsUp(70*time.Second, answers(503)), false), equal(warmsUp(5*time.Second, answers(503)), false)
-	rotation.trial.isRotation, quiet.visitorsLeave = true, 4*time.Second
+	declared, migration := equal(warmsUp(70*time.Second, answers(500)), false), equal(warmsUp(70*time.Second, answers(503)), true)
+	declared.trial.warmUp, migration.trial.migration = 75*time.Second, 2*time.Minute
+	quiet := equal(warmsUp(5*time.Second, answers(503)), false)
+	quiet.visitorsLeave = 4 * time.Second
 	replay, twoPhases := migration, migration
 	replay.alone = false
 	twoPhases.next = func(random *rand.Rand, age time.Duration) request {
 		if age > 59*time.Second && age < 63*time.Second { // between the migration page and the server
-			return request{0, never, brokenConnection, 0}
+			return request{patience: never, status: brokenConnection}
 		}
 		return warmsUp(time.Minute, answers(503))(random, age)
 	}
-	onlyReplica := equal(warmsUp(5*time.Second, answers(503)), true)
-	onlyReplica.trial.rollsBack = true
 	bootsLate := func(_ *rand.Rand, age time.Duration) request {
-		return request{max(20*time.Second-age, 10*time.Millisecond), never, http.StatusOK, 0}
+		return request{max(20*time.Second-age, 10*time.Millisecond), never, http.StatusOK, 0, false}
 	}
-	slower := func(*rand.Rand, time.Duration) request { return request{3 * time.Second, never, http.StatusOK, 0} }
+	slower := func(*rand.Rand, time.Duration) request {
+		return request{3 * time.Second, never, http.StatusOK, 0, false}
+	}
 	for name, s := range map[string]firstSlot{
-		"long polls":                    equal(longPolls(1, ok, same), false),
-		"long polls of one replica":     equal(longPolls(1, ok, same), true),
-		"some long polls":               equal(longPolls(0.3, ok, own), false),
-		"long polls on the same path":   equal(longPolls(0.1, ok, same), true),
-		"long polls on unique paths":    equal(longPolls(0.5, ok, unique), true),
-		"long polls and quick errors":   equal(longPolls(0.7, answers(500), own), false),
-		"503 at the start":              equal(warmsUp(25*time.Second, answers(503)), false),
-		"503 at the start, one replica": equal(warmsUp(5*time.Second, answers(503)), true),
-		"503 at the start, rollback":    onlyReplica,
-		"500 at the start":              equal(warmsUp(8*time.Second, answers(500)), false),
-		"404 at the start":              equal(warmsUp(8*time.Second, answers(404)), false),
-		"accepts before it has booted":  equal(bootsLate, false),
-		"a long warm-up in a restart":   restart,
-		"a long warm-up in a rotation":  rotation,
-		"a warm-up on a quiet site":     quiet,
-		"a log replay beside old tasks": replay,
-		"a migration page that closes":  twoPhases,
-		"a migration page":              migration,
-		"a slower version":              {previous: ok, next: slower, perSecond: 10},
+		"long polls":                     equal(longPolls(1, ok, same), false),
+		"long polls of one replica":      equal(longPolls(1, ok, same), true),
+		"some long polls":                equal(longPolls(0.3, ok, own), false),
+		"long polls on the same path":    equal(longPolls(0.1, ok, same), true),
+		"long polls on unique paths":     equal(longPolls(0.5, ok, unique), true),
+		"long polls and quick errors":    equal(longPolls(0.7, answers(500), own), false),
+		"503 at the start":               equal(warmsUp(25*time.Second, answers(503)), false),
+		"503 at the start, one replica":  equal(warmsUp(5*time.Second, answers(503)), true),
+		"500 at the start, one replica":  equal(warmsUp(25*time.Second, answers(500)), true),
+		"500 at the start":               equal(warmsUp(8*time.Second, answers(500)), false),
+		"404 at the start":               equal(warmsUp(8*time.Second, answers(404)), false),
+		"accepts before it has booted":   equal(bootsLate, false),
+		"a declared start period":        declared,
+		"missing files of the old build": {previous: withFiles(ok, ok), next: withFiles(ok, answers(404)), perSecond: 20},
+		"a warm-up on a quiet site":      quiet,
+		"a log replay beside old tasks":  replay,
+		"a migration page that closes":   twoPhases,
+		"a migration page":               migration,
+		"a slower version":               {previous: ok, next: slower, perSecond: 10},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -177,9 +192,10 @@ func TestBadVersionsFailAfterTheirWarmUp(t *testing.T) {
 	flaky := func(random *rand.Rand, age time.Duration) request {
 		return answers([]uint32{200, 500}[random.IntN(2)])(random, age)
 	}
+	stateful := trial{allowance: allowance{migration: 2 * time.Minute}}
 	hangsOnItems := func(random *rand.Rand, age time.Duration) request {
 		if random.IntN(2) == 0 {
-			return request{never, 2 * time.Second, 0, random.Uint32()}
+			return request{wait: never, patience: 2 * time.Second, resource: random.Uint32()}
 		}
 		return ok(random, age)
 	}
@@ -188,17 +204,20 @@ func TestBadVersionsFailAfterTheirWarmUp(t *testing.T) {
 		within      time.Duration
 		maxRequests int
 	}{
-		"500":                     {firstSlot{next: answers(500), perSecond: 20}, 15 * time.Second, 20},
-		"500 in a stateful one":   {firstSlot{next: answers(500), perSecond: 5, alone: true, trial: trial{mayMigrate: true}}, 15 * time.Second, 90},
-		"500 in the only replica": {firstSlot{next: answers(500), perSecond: 20, alone: true, trial: trial{rollsBack: true}}, 2 * time.Second, 20},
-		"503":                     {firstSlot{next: answers(503), perSecond: 20}, 35 * time.Second, 29},
-		"404":                     {firstSlot{next: answers(404), perSecond: 20}, 15 * time.Second, 20},
-		"every other request":     {firstSlot{next: flaky, perSecond: 20}, 20 * time.Second, 70},
-		"hang, patient clients":   {firstSlot{next: hangs(time.Minute), perSecond: 4}, 50 * time.Second, 60},
-		"hang, impatient clients": {firstSlot{next: hangs(1500 * time.Millisecond), perSecond: 8}, 40 * time.Second, 45},
-		"hang on new paths":       {firstSlot{next: hangsOnItems, perSecond: 20}, 45 * time.Second, 150},
-		"the visitors give up":    {firstSlot{next: answers(500), perSecond: 20, visitorsLeave: 3 * time.Second}, 45 * time.Second, 10},
-		"a restart":               {firstSlot{next: answers(500), perSecond: 5, trial: trial{isRestart: true}}, 140 * time.Second, 50},
+		"500":                      {firstSlot{next: answers(500), perSecond: 20}, 35 * time.Second, 29},
+		"500 in a stateful one":    {firstSlot{next: answers(500), perSecond: 5, alone: true, trial: stateful}, 35 * time.Second, 190},
+		"404 in a stateful one":    {firstSlot{next: answers(404), perSecond: 5, alone: true, trial: stateful}, 35 * time.Second, 190},
+		"502 in a stateful one":    {firstSlot{next: answers(502), perSecond: 5, alone: true, trial: stateful}, 125 * time.Second, 700},
+		"502 in the only replica":  {firstSlot{next: answers(502), perSecond: 5, alone: true}, 35 * time.Second, 190},
+		"503":                      {firstSlot{next: answers(503), perSecond: 20}, 35 * time.Second, 29},
+		"404":                      {firstSlot{next: answers(404), perSecond: 20}, 35 * time.Second, 29},
+		"404 for pages and files":  {firstSlot{next: withFiles(answers(404), answers(404)), perSecond: 100}, 45 * time.Second, 1000},
+		"every other request":      {firstSlot{next: flaky, perSecond: 20}, 40 * time.Second, 100},
+		"hang, patient clients":    {firstSlot{next: hangs(time.Minute), perSecond: 4}, 50 * time.Second, 60},
+		"hang, impatient clients":  {firstSlot{next: hangs(1500 * time.Millisecond), perSecond: 8}, 40 * time.Second, 45},
+		"hang on new paths":        {firstSlot{next: hangsOnItems, perSecond: 20}, 45 * time.Second, 150},
+		"the visitors give up":     {firstSlot{next: answers(500), perSecond: 20, visitorsLeave: 3 * time.Second}, 60 * time.Second, 10},
+		"500 after a start period": {firstSlot{next: answers(500), perSecond: 20, trial: trial{allowance: allowance{warmUp: 45 * time.Second}}}, 50 * time.Second, 40},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -254,7 +273,7 @@ func TestWarmUpAfterTheCompletionStartsNoRegression(t *testing.T) {
 		"500 of a young task": {http.StatusInternalServerError, 20 * time.Second, true},
 	} {
 		next := slices.Concat(good, slices.Repeat([]response{{age: time.Second, failed: true, status: tt.status}}, 20))
-		completed := trial{stored: &clusterpb.TrafficVerdict{Result: passed}, now: time.Unix(1e9, 0)}
+		completed := trial{allowance: allowance{warmUp: guard.DefaultWarmUp}, stored: &clusterpb.TrafficVerdict{Result: passed}, now: time.Unix(1e9, 0)}
 		completed.evidence = evidence{next: next, previous: good, elapsed: aftermathWindow, sinceStart: aftermathWindow}
 		completed.newestStart = completed.now.Add(-tt.taskAge)
 		if v := nextAftermath(completed.withoutWarmUp(), completed.stored, aftermathWindow); isFailed(v) != tt.starts {

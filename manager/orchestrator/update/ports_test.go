@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -150,26 +152,56 @@ func TestRestartWaitsAsLongAsThePredecessorNeeded(t *testing.T) {
 	s.expect(completed, "3 v2", "")
 }
 
-func TestTrafficCheckStopsNoReturn(t *testing.T) {
+func TestTrafficCheckStopsAReturnButNoRollback(t *testing.T) {
 	s := startListening(t, nil, func(*clusterpb.Task) string { return bothOpen })
-	deployWithErrors := func(image string) {
-		s.image(image)
+	runWithErrors := func() {
 		s.changeStatus(func(u *clusterpb.UpdateStatus) {
-			u.Traffic = &clusterpb.TrafficVerdict{Result: clusterpb.TrafficVerdict_RESULT_FAILED, Requests: 9, Errors: 9}
+			u.Traffic = &clusterpb.TrafficVerdict{Result: clusterpb.TrafficVerdict_RESULT_FAILED, Requests: 10, Errors: 9}
 		})
 		s.run()
 	}
-	deployWithErrors("v2")
-	deployWithErrors("v1")
-	s.expect(completed, "3 v1", "")
-	deployWithErrors("v2")
+	s.image("v2")
+	runWithErrors()
 	s.expect(paused, "2 v1, 1 v2", override)
 	s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Update = &clusterpb.UpdateConfig{IgnoreTraffic: true} })
 	s.run()
 	s.expect(completed, "3 v2", "")
 	s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Update = nil })
-	deployWithErrors("v1")
-	s.expect(completed, "3 v1", "")
+	s.image("v1")
+	runWithErrors()
+	s.expect(paused, "1 v1, 2 v2", override)
+	s.image("v2")
+	s.run()
+	s.rollBackTo("v1")
+	runWithErrors()
+	s.expect(rollbackCompleted, "3 v1", "")
+}
+
+// rollBackTo starts a manual rollback.
+func (s *scenario) rollBackTo(image string) {
+	svc := s.Service("web")
+	back := proto.CloneOf(svc.GetSpec())
+	pod.Main(back.GetTask()).Image = image
+	s.Apply(state.PutService(&raftpb.PutService{Id: "web", Version: svc.GetVersion(), Spec: back, Rollback: true}))
+}
+
+func TestUnreadyReplicasAreReplacedAtTheUsualPace(t *testing.T) {
+	s := startListening(t, nil, func(*clusterpb.Task) string { return bothOpen })
+	for _, task := range slices.Collect(s.State.TasksOf("web")) { // their database is restarting
+		status := proto.CloneOf(task.GetStatus())
+		status.Unready = true
+		s.Apply(state.ObserveTask(task.GetId(), status))
+	}
+	s.image("v2")
+	s.runFor(time.Second)
+	s.changeStatus(func(u *clusterpb.UpdateStatus) {
+		u.Traffic = &clusterpb.TrafficVerdict{Result: clusterpb.TrafficVerdict_RESULT_NOT_JUDGED, Requests: 1, Errors: 1, PreviousRequests: 2}
+	})
+	if s.runFor(20 * time.Second); len(s.status().GetProgress()) != 1 {
+		t.Errorf("before a verdict, the rollout is %v", s.status())
+	}
+	s.run()
+	s.expect(completed, "3 v2", "")
 }
 
 func TestPauseDuringAWarmUpKeepsTheOldTask(t *testing.T) {
@@ -183,7 +215,7 @@ func TestPauseDuringAWarmUpKeepsTheOldTask(t *testing.T) {
 	s.expect(paused, "3 v1, 1 v2", "")
 }
 
-func TestBrokenReplicasAreReplacedTogether(t *testing.T) {
+func TestRollbackReplacesBrokenReplicasTogether(t *testing.T) {
 	for name, tt := range map[string]struct {
 		cfg      *clusterpb.UpdateConfig
 		together bool
@@ -191,9 +223,10 @@ func TestBrokenReplicasAreReplacedTogether(t *testing.T) {
 		"default pace": {nil, true},
 		"chosen pace":  {&clusterpb.UpdateConfig{Parallelism: new(uint32(1))}, false},
 	} {
-		s := startListening(t, tt.cfg, func(*clusterpb.Task) string { return bothOpen })
+		s := startListening(t, nil, func(*clusterpb.Task) string { return bothOpen })
+		s.Put("web", func(spec *clusterpb.ServiceSpec) { spec.Rollback = tt.cfg })
 		hanging, old := []uint64{s.Service("web").GetSpecVersion()}, slices.Collect(s.State.TasksOf("web"))
-		s.image("v2")
+		s.rollBackTo("v2")
 		s.changeStatus(func(u *clusterpb.UpdateStatus) { u.FailingVersions, u.HangingVersions = hanging, hanging })
 		s.behave = func(task *clusterpb.Task, next clusterpb.TaskState) clusterpb.TaskState {
 			if next == lifecycle.Shutdown && !task.GetSkipDrain() {

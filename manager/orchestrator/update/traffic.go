@@ -44,22 +44,30 @@ func (p *planner) awaitsWarmUp() bool {
 		return false
 	}
 	p.wake(end)
-	p.status.Blocked = guard.WithOverride(p.svc, "the first requests to the new tasks have failed, so they get time to warm up")
+	p.status.Blocked = "the first requests to the new tasks have failed, so they get time to warm up"
+	if at := p.status.GetTraffic().GetWarmUpEndsAt(); at != nil {
+		p.status.Blocked += " until " + at.AsTime().Format(time.DateTime+" MST")
+	}
 	return true
 }
 
 // trafficFailure returns the reason why the traffic check has failed the update, or "".
 func (p *planner) trafficFailure() string {
 	v := p.status.GetTraffic()
-	if v.GetResult() != clusterpb.TrafficVerdict_RESULT_FAILED || !guard.ChecksTraffic(p.svc) || p.change() == guard.Return {
+	if v.GetResult() != clusterpb.TrafficVerdict_RESULT_FAILED || !guard.StopsForTraffic(p.svc) {
 		return ""
 	}
-	return guard.WithOverride(p.svc, fmt.Sprintf("the new version failed %d of %d requests, the previous one %d of %d (a slow start needs a readiness check)",
-		v.GetErrors(), v.GetRequests(), v.GetPreviousErrors(), v.GetPreviousRequests()))
+	reason := fmt.Sprintf("the new version failed %d of %d requests, the previous one %d of %d "+
+		"(a sample after the warm-up; a slower start needs a start period or a readiness check)",
+		v.GetErrors(), v.GetRequests(), v.GetPreviousErrors(), v.GetPreviousRequests())
+	if guard.HasOnlyErrors(v) {
+		return reason
+	}
+	return guard.WithOverride(p.svc, reason)
 }
 
 // pausedByTraffic reports whether the update is paused, and the traffic check has failed it or is still in doubt.
 func (p *planner) pausedByTraffic() bool {
-	inDoubt := guard.IsWarmingUp(p.status.GetTraffic()) && guard.ChecksTraffic(p.svc) && p.change() != guard.Return
+	inDoubt := guard.IsWarmingUp(p.status.GetTraffic()) && guard.StopsForTraffic(p.svc)
 	return rollout.IsPaused(p.status.GetState()) && (inDoubt || p.trafficFailure() != "")
 }

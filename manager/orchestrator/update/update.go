@@ -171,7 +171,7 @@ func (p *planner) plan() {
 	case p.tooManyFailures():
 		p.status.Blocked = ""
 		p.applyFailureAction()
-	case awaitsVerdict && p.change() != guard.Return && slices.ContainsFunc(p.slots, p.hasFallback):
+	case awaitsVerdict && guard.StopsForTraffic(p.svc):
 		return
 	default:
 		p.promote()

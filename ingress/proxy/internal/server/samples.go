@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math"
 	"net/http"
+	"path"
 	"slices"
 	"sync"
 	"time"
@@ -44,6 +45,7 @@ type sample struct {
 	client, resource            uint32
 	port, status                uint16
 	failed, rejected, abandoned bool
+	static                      bool
 }
 
 func (s sample) message(specVersion uint64, now time.Duration) *trafficpb.Sample {
@@ -51,6 +53,7 @@ func (s sample) message(specVersion uint64, now time.Duration) *trafficpb.Sample
 	return &trafficpb.Sample{
 		SpecVersion: specVersion, AgeMillis: millis(now - s.at), WaitMillis: millis(s.at - s.startedAt), Client: s.client, Resource: s.resource,
 		Port: uint32(s.port), Status: uint32(s.status), Failed: s.failed, Rejected: s.rejected, Abandoned: s.abandoned,
+		StaticFile: s.static,
 	}
 }
 
@@ -164,7 +167,18 @@ func (x *exchange) request() sample {
 		client:    uint32(xxhash.Sum64(address[:])),
 		resource:  x.resource,
 		port:      x.backend.addr.Port(),
+		static:    isStaticFile(x.path()),
 	}
+}
+
+// isStaticFile reports whether a path has the extension of a file that pages load. Builds often put a hash into such names.
+func isStaticFile(name string) bool {
+	switch path.Ext(name) {
+	case ".js", ".mjs", ".css", ".map", ".wasm", ".woff", ".woff2", ".ttf", ".otf", ".eot",
+		".png", ".jpg", ".jpeg", ".gif", ".svg", ".webp", ".avif", ".ico":
+		return true
+	}
+	return false
 }
 
 // sendTracked sends the request to its backend, and lists it as open meanwhile. A version that hangs has no other samples.

@@ -142,3 +142,16 @@ func TestRedirectLoopIsRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestStaticFilesAreMarked(t *testing.T) {
+	t.Parallel()
+	for target, want := range map[string]bool{
+		"/assets/a1-9f3c.js": true, "/main.css?v=2": true, "/": false, "/index.html": false, "/users.json": false, "/a.js/edit": false,
+	} {
+		h := sampledHandler(t, http.NotFound)
+		h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(t.Context(), http.MethodGet, target, nil))
+		if got := h.samples.of("web"); len(got) != 1 || got[0].GetStaticFile() != want {
+			t.Errorf("%s: the samples are %v", target, got)
+		}
+	}
+}

@@ -273,7 +273,13 @@ func override(setting, onFailure string, status int) func(*operator) {
 		update := o.buildTwins(fmt.Sprintf("--update-failure-action %s --env-add %s", onFailure, setting))
 		o.must("%s -d %s", update, unguarded)
 		out := o.muster("%s --timeout 100s %s", update, guarded)
-		if out.Status != status || !strings.Contains(out.Out+out.Err, overrideFlag) {
+		failsEveryRequest := status != statusTimedOut
+		_, result, _ := strings.Cut(out.Err, "muster: service ")
+		namesOverride := strings.Contains(out.Out+out.Err, overrideFlag)
+		if failsEveryRequest { // the port check may have named it during a slow start
+			namesOverride = strings.Contains(result, overrideFlag)
+		}
+		if out.Status != status || namesOverride == failsEveryRequest {
 			o.report(violation(errNotGuarded, "%s has the exit status %d, want %d: %s", setting, out.Status, status, out.Err))
 		}
 		o.await(o.checkGuardedPorts)

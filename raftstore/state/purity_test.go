@@ -19,6 +19,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/task/inplace",
 		"github.com/muster/muster/internal/task/listening",
 		"github.com/muster/muster/internal/task/oneoff",
+		"github.com/muster/muster/internal/task/order",
 		"github.com/muster/muster/internal/kube/kubepod",
 		"github.com/muster/muster/internal/volume/policy",
 		"github.com/muster/muster/internal/volume/policy/snapshothook",

@@ -345,3 +345,19 @@ func TestDeployDuringAnUpgrade(t *testing.T) {
 		s.expectServing("app:2", "web", "worker")
 	})
 }
+
+func TestServicesOfOneBuildWaitForItsJob(t *testing.T) {
+	const file = `
+services:
+  migrate: {build: {context: ., target: tools}, image: "app:%[1]d", deploy: {mode: replicated-job}}
+  worker: {build: ., image: "web:%[1]d"}`
+	withShop(t, 1, func(images scenario.ImageScene) {
+		s := appScene{images}
+		s.Registry.Push("web:2", "web 2")
+		for code := 1; code <= 2; code++ {
+			s.push(code, longMigration, works, works)
+			s.Run(fmt.Sprintf(file, code), deployShop, 0, "")
+		}
+		s.expectAfterMigration("web:2", "worker")
+	})
+}

@@ -132,8 +132,12 @@ func Warnings(s *clusterpb.ServiceSpec, c Cluster) (warnings []string) {
 		}
 		switch reason := unmeetableReason(d, svc, c); {
 		case reason != "" && !isMet(d, svc, c):
-			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which cannot be met: %s; its first start and its updates wait until that changes",
-				s.GetName(), Text(d), reason))
+			waiting := "new replicas and updates"
+			if svc.GetJob() != nil {
+				waiting = "new versions"
+			}
+			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which cannot be met: %s; %s wait until that changes",
+				s.GetName(), Text(d), reason, waiting))
 		case hasNoReplicas(svc) && !autoscale.Asleep(svc):
 			warnings = append(warnings, fmt.Sprintf("service %s depends on %s, which has 0 replicas and is not waited for", s.GetName(), d.GetService()))
 		}

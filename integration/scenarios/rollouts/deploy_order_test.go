@@ -361,3 +361,12 @@ services:
 		s.expectAfterMigration("web:2", "worker")
 	})
 }
+
+func TestStackScalesWhileTheUpdateOfItsDatabaseIsPaused(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.Script(s.Registry.Push("db:2", "broken"), cannotStart)
+		file := strings.Replace(application{code: 1, database: 2}.String(), "failure_action: rollback", "failure_action: pause", 1)
+		s.Run(file, deployShop, command.ExitPaused, "")
+		s.Run("", "service scale -q --timeout 1m shop_worker=2", 0, "")
+	})
+}

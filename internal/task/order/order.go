@@ -22,7 +22,7 @@ func IsFinished(svc *clusterpb.Service) bool {
 	if svc.GetPrerequisites() != nil {
 		return false
 	}
-	if spec.IsJob(svc.GetSpec()) {
+	if isJob(svc) {
 		state := job.Current(svc.GetJob()).GetState()
 		return state != job.Running && state != job.Failed
 	}
@@ -56,9 +56,9 @@ func Awaited(svc *clusterpb.Service, c dependency.Cluster) (text string) {
 		}
 		other, _ := c.ServiceByName(name)
 		if reason := obstacle(other, svc.GetPrerequisites().GetSince()); reason != "" {
-			return WaitingText(name, spec.IsJob(other.GetSpec())) + ": " + reason
+			return WaitingText(name, isJob(other)) + ": " + reason
 		}
-		text = cmp.Or(text, WaitingText(name, spec.IsJob(other.GetSpec())))
+		text = cmp.Or(text, WaitingText(name, isJob(other)))
 	}
 	return text
 }
@@ -96,24 +96,27 @@ func ForRollout(svc *clusterpb.Service, c dependency.Cluster) string {
 		return unmet
 	}
 	svc = protocopy.Shallow(svc)
-	svc.Spec = withoutJobs(svc.GetSpec(), c)
+	svc.Spec = without(svc.GetSpec(), c, isJob)
 	return dependency.UnmetForRollout(svc, c)
 }
 
-// ForMove describes what a task would wait for if it had to start again with the same version, or returns "".
+// ForMove describes what a task would wait for if it had to start again with the same version, or returns "". A version that
+// has run needs no further run of a job.
 func ForMove(s *clusterpb.ServiceSpec, c dependency.Cluster) string {
-	return dependency.Unmet(withoutJobs(s, c), c)
+	return dependency.Unmet(without(s, c, isJob), c)
 }
 
-// withoutJobs returns a spec without its dependencies on jobs. A version that has run needs no further run of them.
-func withoutJobs(s *clusterpb.ServiceSpec, c dependency.Cluster) *clusterpb.ServiceSpec {
-	if spec.IsJob(s) { // each of its runs waits
+func isJob(svc *clusterpb.Service) bool { return spec.IsJob(svc.GetSpec()) }
+
+// without returns a spec without its dependencies on the selected services. A job keeps them, because each of its runs waits.
+func without(s *clusterpb.ServiceSpec, c dependency.Cluster, selects func(*clusterpb.Service) bool) *clusterpb.ServiceSpec {
+	if spec.IsJob(s) {
 		return s
 	}
 	s = protocopy.Shallow(s)
 	s.DependsOn = slices.DeleteFunc(slices.Clone(s.GetDependsOn()), func(d *clusterpb.Dependency) bool {
-		other, _ := c.ServiceByName(d.GetService())
-		return spec.IsJob(other.GetSpec())
+		other, exists := c.ServiceByName(d.GetService())
+		return exists && selects(other)
 	})
 	return s
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/stack"
 )
 
 // Cluster is the state that [ForTasks] reads.
@@ -17,28 +16,29 @@ type Cluster interface {
 }
 
 // ForTasks returns a function that describes what a pending task of a service waits for, or returns "". A version that
-// already runs waits for no job, and in a stack for nothing, so that a failed deploy prevents no scaling.
+// already runs waits for no job and no unfinished rollout, so that a failed deploy prevents no scaling.
 func ForTasks(svc *clusterpb.Service, c Cluster) func(*clusterpb.Task) string {
 	awaited, unmet := Awaited(svc, c), dependency.Unmet(svc.GetSpec(), c)
 	if awaited == "" && unmet == "" {
 		return func(*clusterpb.Task) string { return "" }
 	}
 	past, unmetServices := pastOf(svc, c), ForMove(svc.GetSpec(), c)
+	unmetOutsideReleases := dependency.Unmet(without(svc.GetSpec(), c, func(other *clusterpb.Service) bool {
+		return isJob(other) || !IsFinished(other)
+	}), c)
 	return func(t *clusterpb.Task) string {
 		image := pod.Image(t.GetSpec(), t.GetImages())
-		isJob, isEarlier := t.GetRun() != 0, t.GetSpecVersion() != svc.GetSpecVersion()
+		isOfRun, isEarlier := t.GetRun() != 0, t.GetSpecVersion() != svc.GetSpecVersion()
 		runs := past.running[image] || isEarlier && !past.awaitsFirstStart
 		switch isFirst := dependency.Gates(t, c.Task); {
-		case !isFirst && (isJob || isEarlier || runs):
+		case !isFirst && (isOfRun || isEarlier || runs):
 			return ""
 		case !isFirst:
 			return awaited
-		case isJob:
+		case isOfRun:
 			return cmp.Or(awaited, unmet)
-		case runs && stack.Of(svc.GetSpec()) != "":
-			return ""
 		case runs:
-			return unmetServices
+			return unmetOutsideReleases
 		case past.placed[image]:
 			return cmp.Or(awaited, unmetServices)
 		}

@@ -122,7 +122,7 @@ func (p *planner) confirmUndoneBuilds(s *nextService, declared []*nextService) {
 // rolled back automatically: a pipeline must not turn green because it was started again.
 func (p *planner) rejectedImages() []string {
 	present := stack.Present(p.record)
-	hasFailed := len(stack.RolledBack(present)) > 0 || present.GetCause() == clusterpb.StackRevision_CAUSE_IMAGE_ROLLBACK
+	hasFailed := len(stack.RolledBack(present)) > 0
 	isRepeated := proto.Equal(present.GetObjects(), p.next.GetObjects()) && file.Same(present.GetFiles(), p.next.GetFiles())
 	if hasFailed && isRepeated {
 		return slices.Concat(p.rejected, p.undone)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/cidr"
 	"github.com/muster/muster/internal/route/dashroute"
+	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -36,6 +37,8 @@ type hostsBuilder struct {
 type backend struct {
 	owner string
 	port  uint32
+	// movedRoute is the name of the route if its earlier tasks may have another port.
+	movedRoute string
 }
 
 // withHosts returns the mesh with the hosts of v. It returns m if none has changed. The cost depends only on the changed
@@ -105,11 +108,14 @@ func (b hostsBuilder) route(r *clusterpb.HostRoute, old *dispatchpb.MeshRoute) *
 }
 
 func (b hostsBuilder) withEndpoints(r *clusterpb.HostRoute) *dispatchpb.MeshRoute {
-	to := backend{r.GetOwnerId(), r.GetRoute().GetPort()}
+	svc, _ := b.st.Service(r.GetOwnerId())
+	to := backend{owner: r.GetOwnerId(), port: r.GetRoute().GetPort()}
+	if listening.RouteHasMoved(svc, r.GetRoute()) {
+		to.movedRoute = spec.RouteName(r.GetRoute())
+	}
 	if _, known := b.endpoints[to]; !known {
 		b.endpoints[to] = routeEndpoints(b.st, r)
 	}
-	svc, _ := b.st.Service(r.GetOwnerId())
 	now := &dispatchpb.MeshRoute{Route: r.GetRoute(), ServiceId: r.GetOwnerId(), Name: r.GetOwnerName(), Endpoints: b.endpoints[to], OnDemand: autoscale.OnDemand(svc)}
 	distribution := svc.GetSpec().GetTrafficDistribution()
 	if r.GetBalancer() {
@@ -165,15 +171,22 @@ func routeTargets(st *state.State, r *clusterpb.HostRoute) []*dispatchpb.MeshEnd
 		}
 	}
 	svc, _ := st.Service(r.GetOwnerId())
-	steer, target := newSteering(st, svc), r.GetRoute().GetPort()
+	steer := newSteering(st, svc)
 	var best bestEndpoints
 	for t := range tasksWhere(st, r.GetOwnerId(), steer.isEligible) {
-		if addresses := network.Answering(t.GetAttachments()); len(addresses) > 0 {
-			best.add(&dispatchpb.MeshEndpoint{
-				TaskId: t.GetId(), Addresses: addresses, Target: target, NodeId: t.GetNodeId(),
-				Zone: endpointZone(st, svc.GetSpec().GetTrafficDistribution(), t),
-			}, steer.onPort(t, target, true))
+		addresses := network.Answering(t.GetAttachments())
+		if len(addresses) == 0 {
+			continue
 		}
+		own := listening.RouteFor(svc, t, r.GetRoute())
+		e := &dispatchpb.MeshEndpoint{
+			TaskId: t.GetId(), Addresses: addresses, Target: own.GetPort(), NodeId: t.GetNodeId(),
+			Zone: endpointZone(st, svc.GetSpec().GetTrafficDistribution(), t),
+		}
+		if own.GetProtocol() != r.GetRoute().GetProtocol() {
+			e.Protocol = own.GetProtocol().Enum()
+		}
+		best.add(e, steer.onPort(t, own.GetPort(), true))
 	}
 	return best.list
 }

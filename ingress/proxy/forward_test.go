@@ -203,10 +203,13 @@ func TestBackendProtocols(t *testing.T) {
 	n, protocol := newNode(t), http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) })
 	secure := httptest.NewTLSServer(protocol)
 	defer secure.Close()
+	outgoing := newTask(t, protocol) // its spec has another protocol than the route
+	outgoing.Protocol = clusterpb.Route_PROTOCOL_UNSPECIFIED.Enum()
 	n.put(hostOf("shop.test",
+		routeTo(&clusterpb.Route{Path: "/moved", Protocol: clusterpb.Route_PROTOCOL_HTTPS}, outgoing),
 		routeTo(&clusterpb.Route{Path: "/tls", Protocol: clusterpb.Route_PROTOCOL_HTTPS}, &task{MeshEndpoint: endpointAt(secure.Listener.Addr())}),
 		routeTo(&clusterpb.Route{Path: "/h2c", Protocol: clusterpb.Route_PROTOCOL_H2C}, newTask(t, protocol))))
-	for path, want := range map[string]string{"/tls": "HTTP/1.1", "/h2c": "HTTP/2.0"} {
+	for path, want := range map[string]string{"/tls": "HTTP/1.1", "/h2c": "HTTP/2.0", "/moved": "HTTP/1.1"} {
 		if got := send(t.Context(), n.client(), "http://shop.test"+path, "").body; got != want {
 			t.Errorf("%s: got %q, want %q", path, got, want)
 		}

@@ -40,10 +40,10 @@ func (tx *tx) setExpectations(t *clusterpb.Task) {
 		return
 	}
 	// Only a port that all replicas have open is expected. Any other may belong to the leader among them.
-	t.ListenedPorts = provenPorts(svc, earlier, t)
+	t.ListenedPorts = tx.expectedPorts(svc, earlier, t)
 	delay := listenDelay(earlier)
 	for _, sibling := range tx.servingSiblings(svc) {
-		t.ListenedPorts = listening.Common(t.GetListenedPorts(), provenPorts(svc, sibling, t))
+		t.ListenedPorts = listening.Common(t.GetListenedPorts(), tx.expectedPorts(svc, sibling, t))
 		delay = max(delay, listenDelay(sibling))
 	}
 	if delay > 0 {
@@ -63,6 +63,15 @@ func (tx *tx) servingSiblings(svc *clusterpb.Service) (serving []*clusterpb.Task
 		}
 	}
 	return serving
+}
+
+// expectedPorts returns the ports that the next task has to open to replace an earlier task.
+func (tx *tx) expectedPorts(svc *clusterpb.Service, earlier, next *clusterpb.Task) []uint32 {
+	ports := provenPorts(svc, earlier, next)
+	if !feature.StackEvidence.In(tx.cluster.one()) {
+		return ports
+	}
+	return listening.WithMovedRoutes(ports, svc, earlier, next)
 }
 
 // provenPorts returns the ports that an earlier task passes on to the next one. A task whose spec was not rolled out

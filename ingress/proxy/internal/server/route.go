@@ -96,7 +96,11 @@ func (r *route) backendsOf(endpoints []*dispatchpb.MeshEndpoint, earlier map[bac
 		if err != nil {
 			continue
 		}
-		key := backendKey{e.GetTaskId(), netip.AddrPortFrom(addr, uint16(e.GetTarget())), r.spec.GetProtocol(), version{e.GetServiceId(), e.GetSpecVersion()}}
+		protocol := r.spec.GetProtocol()
+		if e.Protocol != nil {
+			protocol = e.GetProtocol()
+		}
+		key := backendKey{e.GetTaskId(), netip.AddrPortFrom(addr, uint16(e.GetTarget())), protocol, version{e.GetServiceId(), e.GetSpecVersion()}}
 		b := earlier[key]
 		if b == nil {
 			b = newBackend(key)

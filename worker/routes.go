@@ -135,3 +135,11 @@ func awaitedPorts(h *desiredState, t *clusterpb.Task) []uint16 {
 	}
 	return ports
 }
+
+// isAlone reports whether the ports that a task publishes in the mesh have no other endpoint.
+func isAlone(h *desiredState, t *clusterpb.Task) bool {
+	isOther := func(e *dispatchpb.MeshEndpoint) bool { return e.GetTaskId() != t.GetId() }
+	return !slices.ContainsFunc(t.GetPorts(), func(p *clusterpb.Port) bool {
+		return port.IsMeshed(p) && slices.ContainsFunc(h.ports[port.Of(p)].GetEndpoints(), isOther)
+	})
+}

@@ -126,6 +126,7 @@ func (w *Worker) newTasks(saved *state.Saved) *tasks {
 			NodeIP:    func() string { return w.dataAddr },
 			Routed:    func(taskID string) bool { return len(w.currentDesired().routed[taskID]) > 0 },
 			Targets:   func(t *clusterpb.Task) []uint16 { return awaitedPorts(w.currentDesired(), t) },
+			IsAlone:   func(t *clusterpb.Task) bool { return isAlone(w.currentDesired(), t) },
 			Listeners: w.mesh.listeners,
 			Links:     func(t *clusterpb.Task) []string { return serviceLinks(w.currentDesired(), t.GetSpec()) },
 			Changed: func() {

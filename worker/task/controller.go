@@ -51,6 +51,8 @@ type Config struct {
 	HostPorts func(t *clusterpb.Task) ([]*clusterpb.Port, error)
 	// Targets returns the task's TCP ports that receive traffic from routes or the VIPs of balancers. It may be nil.
 	Targets func(t *clusterpb.Task) []uint16
+	// IsAlone reports whether no other task serves the published ports of a task. It may be nil.
+	IsAlone func(t *clusterpb.Task) bool
 	// Listeners returns all TCP ports on which a task accepts connections. It may be nil.
 	Listeners func(ctx context.Context, taskID string) ([]uint16, error)
 	// Admit blocks until the task may start its first container, or ctx is done. If the delay is noticeable, Admit

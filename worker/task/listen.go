@@ -35,7 +35,10 @@ type listenerWatch struct {
 	*watcher
 	// checked is set if a health or readiness check decides when the container is ready.
 	checked bool
-	exposed []uint32
+	// isNamed is set if clients may reach the task by name on any port. A Kubernetes pod needs a Service for that.
+	isNamed bool
+	// exposed are the image's ports, and discovered the listeners of a task that has opened none of them.
+	exposed, discovered []uint32
 }
 
 // portScan is the result of one look at a task's listeners.
@@ -45,7 +48,9 @@ type portScan struct {
 	silent []uint32
 	// others are the task's additional listeners. They are set only if there are silent ports.
 	others []uint32
-	err    error
+	// isNamed is as in listenerWatch.
+	isNamed bool
+	err     error
 }
 
 func (s portScan) open() []uint32 { return listening.Without(s.all(), s.silent) }
@@ -54,15 +59,44 @@ func (s portScan) open() []uint32 { return listening.Without(s.all(), s.silent) 
 // container may get connections, and then calls listens on the controller's goroutine.
 func (w *watcher) watchListeners(ctx context.Context, checked bool, listens func(result startScan)) {
 	l := listenerWatch{watcher: w, checked: checked}
-	if prober, ok := w.cfg.Executor.(executor.Prober); ok && !checked && hasDNSName(w.of) && len(publishedTargets(w.of)) == 0 {
+	hasOnlyName := hasDNSName(w.of) && len(publishedTargets(w.of)) == 0
+	l.isNamed = hasOnlyName && !pod.IsKubernetes(w.of.GetSpec())
+	if prober, ok := w.cfg.Executor.(executor.Prober); ok && (l.isNamed || hasOnlyName && !checked) {
 		exposed, _ := prober.Exposed(ctx, w.id) // on error, do not wait
 		l.exposed = listening.Union(convertPorts[uint32](exposed))
 	}
-	if pod.MainStatus(w.Snapshot().Status).GetState() != pod.Running {
+	status := pod.MainStatus(w.Snapshot().Status)
+	if l.isNamed {
+		l.discovered = status.GetListenedPorts()
+	}
+	isStarting := status.GetState() != pod.Running
+	if isStarting {
 		result := l.awaitListeners(ctx)
 		w.post(ctx, func() { listens(result) })
 	}
-	l.recheck(ctx)
+	l.recheck(ctx, isStarting)
+}
+
+// namedPorts returns the ports to watch in a task without published or routed ports. These are the image's ports. If the
+// task or its predecessor has listened elsewhere instead, those ports are watched too.
+func (l listenerWatch) namedPorts(inherited []uint32) []uint32 {
+	if !l.isNamed || len(listening.Common(l.exposed, inherited)) > 0 {
+		inherited = nil
+	}
+	return listening.Union(l.exposed, inherited, l.discovered)
+}
+
+// discover returns the fixed ports on which a task listens, if it is reached only by name and has never had a listener.
+func (l listenerWatch) discover(ctx context.Context) []uint32 {
+	if !l.isNamed || l.cfg.Listeners == nil || len(pod.MainStatus(l.Snapshot().Status).GetListenedPorts()) > 0 {
+		return nil
+	}
+	if s := l.scan(ctx); len(s.routed)+len(s.open()) > 0 {
+		return nil
+	}
+	all, _ := l.cfg.Listeners(ctx, l.id) // on error, assume none
+	fixed := slices.DeleteFunc(listening.Union(convertPorts[uint32](all)), func(p uint32) bool { return p >= firstEphemeralPort })
+	return fixed[:min(len(fixed), maxOtherPorts)]
 }
 
 func (l listenerWatch) scan(ctx context.Context) (s portScan) {
@@ -71,7 +105,7 @@ func (l listenerWatch) scan(ctx context.Context) (s portScan) {
 		s.routed = listening.Union(convertPorts[uint32](l.cfg.Targets(l.of)))
 	}
 	if len(s.all()) == 0 {
-		s.exposed = l.exposed
+		s.exposed, s.isNamed = l.namedPorts(s.inherited), l.isNamed
 	}
 	if len(s.all()) == 0 {
 		return s
@@ -93,6 +127,8 @@ func (l listenerWatch) scan(ctx context.Context) (s portScan) {
 type startScan struct {
 	portScan
 	checked bool
+	// isEarly is set if the wait ended with silent ports, because no other replica serves the open ones.
+	isEarly bool
 }
 
 // awaitListeners waits until the container listens, because earlier connections would be refused. The wait is always
@@ -106,7 +142,12 @@ func (l listenerWatch) awaitListeners(ctx context.Context) startScan {
 		// Restarts in place must not wait for each other after an outage.
 		isPatient := observed < lifecycle.Running && awaitsFirstListener(t, s, waited)
 		if !isPatient && (l.checked || s.isSatisfied(s.silent) || waited >= s.timeout()) {
-			return startScan{s, l.checked}
+			return startScan{portScan: s, checked: l.checked}
+		}
+		// The updater gives the silent ports their time instead.
+		replacesStopped := observed < lifecycle.Running && t.GetHold()
+		if replacesStopped && s.canServeAlone(s.silent) && l.cfg.IsAlone != nil && l.cfg.IsAlone(t) {
+			return startScan{portScan: s, isEarly: true}
 		}
 		missed := listening.Common(s.silent, listening.Inherited(t))
 		if isPatient && len(missed) == 0 {
@@ -117,7 +158,7 @@ func (l listenerWatch) awaitListeners(ctx context.Context) startScan {
 			l.post(ctx, func() { l.update(func(status *clusterpb.TaskStatus) { statusOf(status, 0).SilentPorts = missed }) })
 		}
 		if !wait.Sleep(ctx, delays.Next()) {
-			return startScan{s, l.checked}
+			return startScan{portScan: s, checked: l.checked}
 		}
 	}
 }
@@ -128,7 +169,7 @@ func (s startScan) record(c *clusterpb.ContainerStatus) {
 	if s.checked || s.err != nil { // a check may take long to pass, so recheck reports the silent ports afterwards
 		return
 	}
-	c.Listening = len(s.all()) > 0 && s.isSatisfied(s.silent)
+	c.Listening = s.isEarly || len(s.all()) > 0 && s.isSatisfied(s.silent)
 	c.SilentPorts, c.OtherPorts = s.reportedSilent(c.GetListenedPorts())
 }
 
@@ -150,26 +191,33 @@ func (s portScan) listened(c *clusterpb.ContainerStatus) []uint32 {
 	return listening.Union(listening.Common(c.GetListenedPorts(), s.all()), s.open())
 }
 
-// reportedSilent returns the silent ports that managers need, and the task's other listeners. An image's port counts only if
-// it was open before, and the listener has not moved to another port.
+// reportedSilent returns the silent ports that managers need, and the task's other listeners. A port that is neither
+// published nor routed counts only if it was open before, and the listener has not moved to another port. A port that only
+// the predecessor had open counts only while the task has no listener at all.
 func (s portScan) reportedSilent(listened []uint32) (silent, others []uint32) {
 	switch {
 	case len(s.exposed) == 0:
 		return s.silent, s.others
 	case len(s.others) > 0:
 		return nil, nil
+	case s.isNamed && len(s.open()) == 0:
+		listened = listening.Union(listened, s.inherited)
 	}
 	return listening.Common(s.silent, listened), nil
 }
 
-// recheck keeps the ports in the main container's status current, until ctx is done.
-func (l listenerWatch) recheck(ctx context.Context) {
+// recheck keeps the ports in the main container's status current, until ctx is done. If the container has just started, it
+// also discovers listeners for a while. A port that opens later may open on demand, so a successor does not have to open it.
+func (l listenerWatch) recheck(ctx context.Context, isStarting bool) {
 	delays := wait.Exact(recheckPoll, maxRecheckPoll)
-	limit := silentPoll
+	limit, runningAt := silentPoll, time.Now()
 	for wait.Sleep(ctx, min(delays.Next(), limit)) {
 		if l.observed() < lifecycle.Running {
-			delays = wait.Exact(recheckPoll, maxRecheckPoll) // the monitor period has not begun
+			delays, runningAt = wait.Exact(recheckPoll, maxRecheckPoll), time.Now() // the monitor period has not begun
 			continue
+		}
+		if isStarting && time.Since(runningAt) < listening.Grace {
+			l.discovered = listening.Union(l.discovered, l.discover(ctx))
 		}
 		s, known := l.scan(ctx), pod.MainStatus(l.Snapshot().Status)
 		// Confirm a closed port, because some servers reopen their socket when they reload.

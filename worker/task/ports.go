@@ -12,10 +12,12 @@ import (
 const (
 	// listenTimeout limits the wait for a task without a check to listen on its ports. After the timeout, the task counts
 	// as running anyway, unless awaitsFirstListener applies.
-	listenTimeout = 10 * time.Second
+	listenTimeout = listening.Timeout
 	// exposedTimeout replaces listenTimeout for the exposed ports of an image. It is short, because not every container
 	// of such an image runs a server.
 	exposedTimeout = 3 * time.Second
+	// firstEphemeralPort starts the default range from which Linux picks a port. A successor would get another one.
+	firstEphemeralPort = 32768
 )
 
 // expectedPorts are the TCP ports on which a task gets connections. Each list is sorted.
@@ -23,7 +25,7 @@ type expectedPorts struct {
 	published []uint32
 	// routed are the targets of routes and balancers.
 	routed []uint32
-	// exposed are the image's ports. They are set only for a task that has no other ports and is reached by name.
+	// exposed are set only for a task that has no other ports and is reached by name; see [listenerWatch.namedPorts].
 	exposed []uint32
 	// inherited are the ports on which earlier tasks listened.
 	inherited []uint32
@@ -42,6 +44,13 @@ func (e expectedPorts) isSatisfied(silent []uint32) bool {
 		return len(listening.Common(e.published, silent)) == 0
 	}
 	return len(silent) < len(e.all())
+}
+
+// canServeAlone reports whether a task with these silent ports is of use while no other replica serves. It must listen on an
+// inherited port, and on its routed ports, because the traffic check would count their failed requests.
+func (e expectedPorts) canServeAlone(silent []uint32) bool {
+	open := listening.Without(e.all(), silent)
+	return len(listening.Common(e.inherited, open)) > 0 && len(listening.Common(e.routed, silent)) == 0
 }
 
 // timeout returns how long a task without a check has to satisfy e.

@@ -14,6 +14,9 @@ import (
 // Grace is how long a task may take to open, or to reopen, the ports of an earlier task that had them open from its start.
 const Grace = 30 * time.Second
 
+// Timeout limits the wait for a task without a check to listen on its published or routed ports.
+const Timeout = 10 * time.Second
+
 // IsChecked reports whether a spec has the port check turned on.
 func IsChecked(s *clusterpb.ServiceSpec) bool {
 	if u := s.GetUpdate(); u != nil && u.CheckPorts != nil {

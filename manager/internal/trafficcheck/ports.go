@@ -12,11 +12,14 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/task/listening"
+	"github.com/muster/muster/manager/internal/routetraffic"
 	autoscalepb "github.com/muster/muster/proto/autoscale/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
+	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -48,7 +51,7 @@ func doubtfulPorts(st *state.State, svc *clusterpb.Service) (ports []uint32) {
 	return listening.Without(ports, svc.GetUpdate().GetUsedPorts())
 }
 
-// usedPorts returns the doubtful ports that get connections or requests now.
+// usedPorts returns the doubtful ports that get connections or requests now, or that a route leads to.
 func (p *poller) usedPorts(ctx context.Context, st *state.State, svc *clusterpb.Service) []uint32 {
 	if time.Since(p.measuredAt) < portPoll || !needsPorts(st, svc) {
 		return nil
@@ -58,7 +61,7 @@ func (p *poller) usedPorts(ctx context.Context, st *state.State, svc *clusterpb.
 		return nil
 	}
 	p.measuredAt = time.Now()
-	used := p.measurePorts(ctx, st)
+	used := slices.Concat(routedPorts(st, svc), p.measurePorts(ctx, st))
 	// A proxy reuses its connections, which the node of a task cannot always tell from health checks.
 	for _, responses := range p.responses(time.Now()) {
 		for _, r := range within(responses, time.Since(svc.GetUpdate().GetStartedAt().AsTime())) {
@@ -66,6 +69,24 @@ func (p *poller) usedPorts(ctx context.Context, st *state.State, svc *clusterpb.
 		}
 	}
 	return listening.Common(doubtful, used)
+}
+
+// routedPorts returns the ports of a service's tasks that its routes lead to.
+func routedPorts(st *state.State, svc *clusterpb.Service) (ports []uint32) {
+	for _, r := range routetraffic.Routes(st, svc) {
+		if r.GetRoute().GetRedirectTo() != "" {
+			continue
+		}
+		target := r.GetRoute().GetPort()
+		b, _ := state.Balancer(st, r.GetOwnerId())
+		for _, p := range b.GetPorts() {
+			if p.GetPort() == r.GetRoute().GetPort() && port.IsTCP(p) {
+				target = spec.BalancerTarget(p, svc.GetSpec().GetTask())
+			}
+		}
+		ports = append(ports, target)
+	}
+	return ports
 }
 
 // measurePorts queries some nodes of the service's tasks. A node that does not respond reports no port.

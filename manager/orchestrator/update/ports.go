@@ -9,6 +9,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 )
 
 // portWait is the port check's objection to a serving task. The zero value is no objection.
@@ -18,6 +20,10 @@ type portWait struct {
 	until time.Time
 	// required is set if the slot fails at the end of the wait. Otherwise the rollout continues.
 	required bool
+}
+
+func (w portWait) isOver(now time.Time) bool {
+	return len(w.ports) == 0 || !w.required && !w.until.After(now)
 }
 
 // portWaitOf applies the port check to a task. Only a new version can fail it. Any other task gets as long as it is known
@@ -41,13 +47,27 @@ func (p *planner) portWaitOf(t *clusterpb.Task) portWait {
 	default:
 		w = portWait{ports: listening.Union(missed, missedAll), until: t.GetRunningAt().AsTime().Add(listening.Patience(t, 0))}
 	}
-	if len(w.ports) == 0 || !w.required && !w.until.After(p.now) {
+	if w.isOver(p.now) {
+		w = p.startWaitOf(t)
+	}
+	if w.isOver(p.now) {
 		return portWait{}
 	}
 	if w.until.After(p.now) {
 		p.wake(w.until)
 	}
 	return w
+}
+
+// startWaitOf returns the wait for a task that its node has declared running before all published ports were open, because
+// no other replica served. Those ports get as much time as if the node had waited.
+func (p *planner) startWaitOf(t *clusterpb.Task) portWait {
+	c := pod.MainStatus(t.GetStatus())
+	if !t.GetHold() || !c.GetListening() || len(t.GetPorts()) == 0 {
+		return portWait{}
+	}
+	unopened := listening.Without(listening.Missed(t), c.GetListenedPorts())
+	return portWait{ports: unopened, until: t.GetRunningAt().AsTime().Add(listening.Timeout + spec.Monitor(p.cfg))}
 }
 
 // works reports whether a task serves, and the port check does not wait for it. t may be nil.

@@ -2,6 +2,7 @@ package human
 
 import (
 	"fmt"
+	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
@@ -9,6 +10,9 @@ import (
 // Traffic describes the result of a rollout's traffic check, as in "not judged (3 requests)". It returns "" for nil.
 func Traffic(v *clusterpb.TrafficVerdict) string {
 	counts := fmt.Sprintf("%d of %d requests failed; before: %d of %d", v.GetErrors(), v.GetRequests(), v.GetPreviousErrors(), v.GetPreviousRequests())
+	if v.GetRoute() != "" {
+		counts = strings.TrimSuffix(v.GetRoute(), "/") + ": " + counts
+	}
 	// A 4xx status fails no update, but a rise by a tenth of the requests is worth knowing.
 	share := func(part, all uint32) float64 { return float64(part) / float64(max(all, 1)) }
 	if share(v.GetRejected(), v.GetRequests()) >= share(v.GetPreviousRejected(), v.GetPreviousRequests())+0.1 {

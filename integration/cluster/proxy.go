@@ -4,12 +4,17 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/muster/muster/dispatcher/plan"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/pod"
 	trafficpb "github.com/muster/muster/proto/traffic/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // keptResponses is the number of responses that a proxy keeps for each version of a service.
@@ -89,7 +94,7 @@ func Request(entry *Node, host string, number int) (status int) {
 		e := endpoints[(number+i)%len(endpoints)]
 		c, ok := reachableContainer(entry.cluster, e.GetTaskId())
 		if ok && c.Listens(uint16(e.GetTarget())) {
-			status = c.Status(uint16(e.GetTarget()))
+			status = c.respond(uint16(e.GetTarget()), number)
 			entry.Responses.add(c.Task, response{port: e.GetTarget(), status: status})
 			return status
 		}
@@ -98,6 +103,57 @@ func Request(entry *Node, host string, number int) (status int) {
 	t, _ := st.Task(e.GetTaskId())
 	entry.Responses.add(t, response{port: e.GetTarget()})
 	return http.StatusBadGateway
+}
+
+// respond returns the status of a request. If the variable UPSTREAM has a value such as "shop_api:80", the container forwards
+// the request to that service's VIP, like nginx. If REQUIRES names a job, it fails once that job has completed a run of
+// another image tag, like an old version on a new schema.
+func (c Container) respond(port uint16, number int) int {
+	status, st := c.Status(port), c.node.cluster.State()
+	if migration, ok := st.ServiceByName(c.variable("REQUIRES")); ok {
+		_, tag, _ := strings.Cut(pod.Main(c.Task.GetSpec()).GetImage(), ":")
+		isOther := !strings.HasSuffix(pod.Main(migration.GetSpec().GetTask()).GetImage(), ":"+tag)
+		if isOther && job.Current(migration.GetJob()).GetState() == job.Completed {
+			return http.StatusInternalServerError
+		}
+	}
+	name, portText, forwards := strings.Cut(c.variable("UPSTREAM"), ":")
+	if status != http.StatusOK || !forwards {
+		return status
+	}
+	upstream, _ := st.ServiceByName(name)
+	target, _ := strconv.ParseUint(portText, 10, 16)
+	taskIDs := c.node.Kernel.endpointsOf(upstream, st)
+	if len(taskIDs) == 0 {
+		return http.StatusBadGateway
+	}
+	next, ok := reachableContainer(c.node.cluster, taskIDs[number/2%len(taskIDs)]) // not in step with the proxy's choice
+	if !ok || !next.Listens(uint16(target)) {
+		return http.StatusBadGateway
+	}
+	return next.respond(uint16(target), number)
+}
+
+// endpointsOf returns the sorted IDs of the tasks to which the kernel sends the connections to a service's VIPs.
+func (k *Kernel) endpointsOf(svc *clusterpb.Service, st *state.State) (taskIDs []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	var addresses []string
+	for _, s := range k.services {
+		for _, addr := range s.Endpoints {
+			addresses = append(addresses, addr.String())
+		}
+	}
+	isEndpoint := func(a *clusterpb.Attachment) bool {
+		return slices.ContainsFunc(a.GetAddresses(), func(address string) bool { return slices.Contains(addresses, address) })
+	}
+	for t := range st.TasksOf(svc.GetId()) {
+		if slices.ContainsFunc(t.GetAttachments(), isEndpoint) {
+			taskIDs = append(taskIDs, t.GetId())
+		}
+	}
+	slices.Sort(taskIDs)
+	return taskIDs
 }
 
 // reachableContainer returns a task's container, if it runs on a host that is not isolated.

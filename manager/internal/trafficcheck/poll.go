@@ -138,14 +138,6 @@ func (r report) newest() time.Time {
 	return r.receivedAt.Add(-time.Duration(age) * time.Millisecond)
 }
 
-// size returns the number of samples in the latest reports.
-func (p *poller) size() (n int) {
-	for _, r := range p.latest {
-		n += len(r.samples)
-	}
-	return n
-}
-
 // responses returns the responses of all nodes by spec version.
 func (p *poller) responses(now time.Time) map[uint64][]response {
 	byVersion := make(map[uint64][]response)

@@ -48,11 +48,11 @@ type Config struct {
 	Log  *slog.Logger
 }
 
-// Run checks the updates of routed services until ctx is done. It holds no connection while there is no such update.
+// Run checks the updates of routed services and their stacks until ctx is done. It holds no connection while there is no such update.
 func Run(ctx context.Context, cfg Config) error {
 	sub := cfg.Store.SubscribeTo(func(r state.Ref) bool { return r.Kind == state.KindService })
 	defer sub.Close()
-	c := &checker{Config: cfg, nodes: nodepool.New(cfg.Node), watched: make(map[string]wait.Signal)}
+	c := &checker{Config: cfg, nodes: nodepool.New(cfg.Node), watched: make(map[string]wait.Signal), shared: make(map[string]*sharedPoller)}
 	defer c.running.Wait()
 	for svc := range cfg.Store.State().Services() {
 		c.start(ctx, svc.GetId())
@@ -77,6 +77,8 @@ type checker struct {
 
 	mu      sync.Mutex
 	watched map[string]wait.Signal // by service ID; see pause
+	// shared has the pollers of the routed neighbors of those services, by service ID.
+	shared map[string]*sharedPoller
 }
 
 func (c *checker) start(ctx context.Context, serviceID string) {
@@ -101,12 +103,43 @@ func (c *checker) continues(ctx context.Context, serviceID string) (*state.State
 	delete(c.watched, serviceID)
 	if len(c.watched) == 0 {
 		c.nodes.CloseAll()
+		for _, s := range c.shared {
+			c.running.Go(s.wait)
+		}
+		clear(c.shared)
 	}
 	return nil, false
 }
 
+func (c *checker) sharedPollerOf(serviceID string) *sharedPoller {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.shared[serviceID] == nil {
+		c.shared[serviceID] = newSharedPoller(newPoller(serviceID, c.nodes))
+	}
+	return c.shared[serviceID]
+}
+
+// round has the results of one round of polls.
+type round struct {
+	// own are the responses on the service's own routes, by spec version.
+	own       map[uint64][]response
+	others    []routeResponses
+	usedPorts []uint32
+}
+
+// size returns the number of responses.
+func (r round) size() (n int) {
+	for _, route := range append([]routeResponses{{byVersion: r.own}}, r.others...) {
+		for _, responses := range route.byVersion {
+			n += len(responses)
+		}
+	}
+	return n
+}
+
 func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Signal) {
-	p := newPoller(serviceID, c.nodes)
+	p, neighbors := newPoller(serviceID, c.nodes), new(stackWatch)
 	defer p.calls.Wait()
 	polling, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -116,12 +149,17 @@ func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Sign
 		if len(routetraffic.Routes(st, svc)) > 0 {
 			p.poll(polling, st, fastPoll)
 		}
-		used, measured := p.usedPorts(polling, st, svc), svc.GetSpecVersion()
+		if needsVerdict(st, svc, start) {
+			neighbors.poll(ctx, deployOf(st, svc, start), c.sharedPollerOf)
+		}
+		r, measured := round{usedPorts: p.usedPorts(polling, st, svc)}, svc.GetSpecVersion()
 		st = c.Store.State()
 		if svc, _ = st.Service(serviceID); svc.GetSpecVersion() == measured {
-			c.record(ctx, svc, nextStatus(st, svc, p.responses(time.Now()), used, time.Now()))
+			now := time.Now()
+			r.own, r.others = p.responses(now), neighbors.responses(deployOf(st, svc, now))
+			c.record(ctx, svc, nextStatus(st, svc, r, now))
 		}
-		wait.Sleep(ctx, max(fastPoll, time.Duration(p.size())*timePerSample)-time.Since(start))
+		wait.Sleep(ctx, max(fastPoll, time.Duration(r.size())*timePerSample)-time.Since(start))
 		pause(ctx, pollInterval(svc.GetUpdate(), start)-time.Since(start), changed)
 	}
 }
@@ -136,16 +174,16 @@ func pause(ctx context.Context, d time.Duration, changed wait.Signal) {
 }
 
 // nextStatus returns the rollout's status with the results of a round.
-func nextStatus(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]response, usedPorts []uint32, now time.Time) *clusterpb.UpdateStatus {
+func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time) *clusterpb.UpdateStatus {
 	status := proto.CloneOf(svc.GetUpdate())
-	status.UsedPorts = listening.Union(status.GetUsedPorts(), usedPorts)
+	status.UsedPorts = listening.Union(status.GetUsedPorts(), r.usedPorts)
 	if !needsVerdict(st, svc, now) {
 		return status
 	}
 	if status.GetState() == clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED {
-		noteFailingVersions(status, svc.GetSpecVersion(), byVersion)
+		noteFailingVersions(status, svc.GetSpecVersion(), r.own)
 	}
-	if v := nextVerdict(st, svc, byVersion, now); v != nil {
+	if v := nextVerdict(st, svc, r, now); v != nil {
 		status.Traffic = v
 	}
 	return format.Strip(st.Cluster(), status)
@@ -153,22 +191,25 @@ func nextStatus(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]
 
 // nextVerdict returns the verdict to store, or nil. To keep raft writes few, the counts of an unchanged result are updated
 // only when they have doubled, and not after the update.
-func nextVerdict(st *state.State, svc *clusterpb.Service, byVersion map[uint64][]response, now time.Time) *clusterpb.TrafficVerdict {
-	u, t := svc.GetUpdate(), trialOf(st, svc, byVersion, now)
+func nextVerdict(st *state.State, svc *clusterpb.Service, r round, now time.Time) *clusterpb.TrafficVerdict {
+	u, d := svc.GetUpdate(), deployOf(st, svc, now)
+	t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r.others)
 	switch {
+	case !hasEvidence:
+		return nil
 	case isInAftermath(u, now):
-		return nextAftermath(t.withoutWarmUp(), t.stored, now.Sub(u.GetCompletedAt().AsTime()))
+		return d.aftermath(t)
 	case u.GetAutomaticRollback() || isFailed(t.stored):
 		return nil
 	}
 	var v *clusterpb.TrafficVerdict
 	if feature.NarrowGuards.In(st.Cluster()) {
-		v = t.verdict()
+		v = d.verdict(t)
 	} else { // the status cannot record a warm-up
 		v = judge(t.evidence)
 	}
 	same := v.GetResult() == t.stored.GetResult() && pacing.VerdictWait(v) == pacing.VerdictWait(t.stored) && proto.Equal(v.GetRetryAt(), t.stored.GetRetryAt())
-	if same && (v.GetRequests() == 0 || v.GetRequests() < 2*t.stored.GetRequests()) {
+	if same && v.GetRoute() == t.stored.GetRoute() && (v.GetRequests() == 0 || v.GetRequests() < 2*t.stored.GetRequests()) {
 		return nil
 	}
 	return v
@@ -207,7 +248,7 @@ func needsWatch(st *state.State, serviceID string) bool {
 }
 
 // needsVerdict reports whether a service's traffic is checked now. That is the case in the aftermath of a rollout, and
-// while the rollout of a routed service has started a slot.
+// once a rollout has started a slot, if the service or its stack has a route.
 func needsVerdict(st *state.State, svc *clusterpb.Service, now time.Time) bool {
 	u := svc.GetUpdate()
 	gate := feature.UpdateWatch
@@ -218,5 +259,9 @@ func needsVerdict(st *state.State, svc *clusterpb.Service, now time.Time) bool {
 		return false
 	}
 	inProgress := rollout.IsUnderWay(u.GetState()) && len(u.GetProgress()) > 0
-	return isInAftermath(u, now) || inProgress && !svc.GetPausedToZero() && len(routetraffic.Routes(st, svc)) > 0
+	return isInAftermath(u, now) || inProgress && !svc.GetPausedToZero() && hasRoutes(st, svc, now)
+}
+
+func hasRoutes(st *state.State, svc *clusterpb.Service, now time.Time) bool {
+	return len(routetraffic.Routes(st, svc)) > 0 || len(deployOf(st, svc, now).routed()) > 0
 }

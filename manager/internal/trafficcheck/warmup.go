@@ -24,6 +24,8 @@ const (
 // trial is one comparison of the versions. A warm-up ends a trial, and the next one starts after it.
 type trial struct {
 	evidence
+	// route is set if the evidence is that of a neighbor's route, and names the route.
+	route string
 	// stored is the verdict in the rollout's status.
 	stored *clusterpb.TrafficVerdict
 	// newestStart is when the youngest new task began to serve.

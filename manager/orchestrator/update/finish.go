@@ -34,7 +34,9 @@ func (p *planner) tooManyFailures() bool {
 func (p *planner) applyFailureAction() {
 	reason := p.firstFailure()
 	wanted := p.inCanaryPhase() || p.cfg.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK
-	if wanted && !rollout.IsRollback(p.status.GetState()) {
+	if wanted && p.mayBeBlameless() {
+		reason += "; it has a writable volume, so it is not rolled back"
+	} else if wanted && !rollout.IsRollback(p.status.GetState()) {
 		if p.back = rollout.Retreat(p.svc); p.back != nil {
 			p.back.Spec = undo.Spec(p.svc, p.back)
 			verdict := p.status.GetTraffic()

@@ -2,6 +2,7 @@ package update
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/muster/muster/internal/task/guard"
@@ -60,10 +61,29 @@ func (p *planner) trafficFailure() string {
 	reason := fmt.Sprintf("the new version failed %d of %d requests, the previous one %d of %d "+
 		"(a sample after the warm-up; a slower start needs a start period or a readiness check)",
 		v.GetErrors(), v.GetRequests(), v.GetPreviousErrors(), v.GetPreviousRequests())
+	if v.GetRoute() != "" {
+		reason = describeRouteFailure(p.svc, v)
+	}
 	if guard.HasOnlyErrors(v) {
 		return reason
 	}
 	return guard.WithOverride(p.svc, reason)
+}
+
+// describeRouteFailure describes a verdict that is based on the route of another service.
+func describeRouteFailure(svc *clusterpb.Service, v *clusterpb.TrafficVerdict) string {
+	text := fmt.Sprintf("with the new version of %s, %d of %d requests to %s failed, and %d of %d before the deploy",
+		svc.GetSpec().GetName(), v.GetErrors(), v.GetRequests(), strings.TrimSuffix(v.GetRoute(), "/"), v.GetPreviousErrors(), v.GetPreviousRequests())
+	if others := v.GetOtherSuspects(); len(others) > 0 {
+		text += " (the cause may also be the update of " + strings.Join(others, " or ") + ")"
+	}
+	return text
+}
+
+// mayBeBlameless reports whether a service with data has failed for errors that another service may have caused. A rollback
+// could then damage the data without ending the errors.
+func (p *planner) mayBeBlameless() bool {
+	return p.trafficFailure() != "" && len(p.status.GetTraffic().GetOtherSuspects()) > 0 && guard.MayMigrate(p.svc)
 }
 
 // pausedByTraffic reports whether the update is paused, and the traffic check has failed it or is still in doubt.

@@ -22,8 +22,12 @@ func (c *Case) regression() []finding {
 	if rollout.IsRollback(c.service.GetUpdate().GetState()) {
 		change = "rollback"
 	}
-	text := fmt.Sprintf("%s has more errors since its %s: %d of %d requests failed, before %d of %d",
-		c.service.GetSpec().GetName(), change, v.GetErrors(), v.GetRequests(), v.GetPreviousErrors(), v.GetPreviousRequests())
+	requests := "requests"
+	if v.GetRoute() != "" {
+		requests += " to " + strings.TrimSuffix(v.GetRoute(), "/")
+	}
+	text := fmt.Sprintf("%s has more errors since its %s: %d of %d %s failed, before %d of %d",
+		c.service.GetSpec().GetName(), change, v.GetErrors(), v.GetRequests(), requests, v.GetPreviousErrors(), v.GetPreviousRequests())
 	return []finding{{cause: whypb.Cause_CAUSE_ROUTE_FAILING, text: text}}
 }
 

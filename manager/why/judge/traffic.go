@@ -83,6 +83,8 @@ func diagnoseTraffic(st *state.State, traffic routetraffic.Traffic, r *clusterpb
 		text += detail("no task is ready")
 	} else if isMaintenance(o) {
 		text += detail("the service announces maintenance (503 with Retry-After)")
+	} else {
+		text += describeChangedNeighbor(st, r, now)
 	}
 	return finding{cause: whypb.Cause_CAUSE_ROUTE_FAILING, text: text}, true
 }

@@ -63,6 +63,16 @@ func taskInputs(r *clusterpb.SpecRecord) *clusterpb.SpecRecord {
 
 // withRollback puts the advice to roll back before the other remedies, if a recent update may explain the cause.
 func (c *Case) withRollback(cause whypb.Cause, remedies []string) []string {
+	if cause == whypb.Cause_CAUSE_ROUTE_FAILING && c.objection() == 0 {
+		if other := c.changedNeighbor(); other != nil {
+			return other.withOwnRollback(cause, append(remedies, "Read the logs of the changed service: muster service logs "+other.service.GetSpec().GetName()))
+		}
+	}
+	return c.withOwnRollback(cause, remedies)
+}
+
+// withOwnRollback is like withRollback, but considers only the service's own update.
+func (c *Case) withOwnRollback(cause whypb.Cause, remedies []string) []string {
 	remedies = c.withGuardRemedies(cause, remedies)
 	if slices.Contains(damagedData(), cause) {
 		for _, command := range release.AfterRollback(c.state, c.service) {

@@ -12,11 +12,14 @@ import (
 // containers has the versions of a stack's running containers, by service.
 type containers map[string][]string
 
-// containers reads the stack's containers from the process tables of the nodes.
+// containers reads the stack's containers from the process tables of the nodes, except a lost one.
 func (s *stack) containers() containers {
 	s.t.Helper()
 	found, seen := make(containers), make(map[string]bool)
 	for _, node := range s.cluster.Nodes {
+		if node == s.lost {
+			continue
+		}
 		for _, p := range story.Try(node.Processes()).Must(s.t) {
 			env := environmentOf(p.PID)
 			part, hostname := env["PART"], env["HOSTNAME"]

@@ -3,6 +3,7 @@ package stacks
 import (
 	"errors"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/muster/muster/integration/internal/story"
@@ -72,7 +73,7 @@ func (s *stack) deployTwice() {
 	s.expectOutcome(deploy.wait(), second, firstRelease, first)
 }
 
-// deployAndLoseLeader keeps the leader down until the rules have been checked.
+// deployAndLoseLeader keeps the leader down until the deploy has been checked, and undone if it has failed.
 func (s *stack) deployAndLoseLeader() {
 	s.t.Helper()
 	leader := s.cluster.Nodes[1]
@@ -90,11 +91,22 @@ func (s *stack) deployAndLoseLeader() {
 		leader.KillDaemon()
 	}
 	s.t.Logf("%s %s is down", time.Now().Format("15:04:05.000"), leader.Name)
-	defer s.cluster.AwaitReady(len(s.cluster.Nodes))
-	defer leader.Start()
+	s.lost = leader
+	restart := sync.OnceFunc(func() {
+		leader.Start()
+		s.cluster.AwaitReady(len(s.cluster.Nodes))
+		s.lost = nil
+	})
+	defer restart()
 	time.Sleep(exposure)
 	unblock()
-	s.expectOutcome(deploy.wait(), target, firstRelease)
+	result := deploy.wait()
+	s.expectOutcome(result, target, firstRelease)
+	restart()
+	if result.Exit != 0 {
+		target = firstRelease
+	}
+	s.awaitOneOf("one version after the leader's return", []release{target})
 }
 
 // deployUntilInterruption starts a deploy, and returns when the moment of the row's interruption has come. If that is

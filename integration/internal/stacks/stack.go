@@ -30,6 +30,8 @@ type stack struct {
 	name    string
 	row     Row
 	journal *journal
+	// lost is a node whose daemon is down, or nil. Nothing can stop its containers.
+	lost *nodes.Node
 }
 
 func newStack(t *testing.T, c *fleet.Fleet, index int, row Row) *stack {

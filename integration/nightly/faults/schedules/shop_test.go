@@ -87,6 +87,8 @@ type shop struct {
 	pushes, deploys, replicas int
 	// dbSetting is a variable of the database, and appSetting one of the services of app:1.
 	dbSetting, appSetting int
+	// reruns counts the edits of the application during the release of a damaging version.
+	reruns int
 	// violation is the result of the checks that follow a deploy.
 	violation error
 	// latest is the last version that was pushed, and pinned is its reference.
@@ -205,7 +207,7 @@ func (s *shop) faults() []fault {
 func (s *shop) release(r *rand.Rand, image shopImage) error {
 	var earlier []string
 	s.rows.between(func() { earlier = slices.Clone(s.rows.orders) })
-	s.advice, s.intervened = nil, false
+	s.advice, s.intervened, s.reruns = nil, false, 0
 	s.push(image)
 	switch r.IntN(4) {
 	case 0:

@@ -55,6 +55,6 @@
 // saves its output for a later "< FILE". Two spaces and "#" start a comment; "exit status N" in the
 // comment means that the command fails. The output shown must match the command's output. "…"
 // matches any text, or any lines if it is alone on a line. A token written as MSTR-1-… is the last
-// token printed. Tasks of app:broken fail immediately, and tasks of import:1.0 complete. Each task
-// of the service storefront uses half a core and 64 MiB.
+// token printed. Tasks of app:broken fail immediately. Those of import:1.0 complete, and so does
+// shop_migrate with app:1.0. Each task of the service storefront uses half a core and 64 MiB.
 package scripts

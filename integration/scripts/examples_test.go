@@ -73,6 +73,7 @@ func runBlocks(t *testing.T, blocks []manual.Block) {
 		for _, n := range c.Nodes {
 			n.Runtime.Script("app:broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
 			n.Runtime.Script("import:1.0", executortest.Behaviour{ExitAfter: time.Second})
+			n.Runtime.ScriptService("shop_migrate", "app:1.0", executortest.Behaviour{ExitAfter: time.Second})
 		}
 		cluster.SetUsage(c, "storefront", cluster.Usage{Cores: 0.5, MemoryBytes: 64 << 20, Received: 2000, Sent: 50000})
 		c.WorkDir = c.T().TempDir()

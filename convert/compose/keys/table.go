@@ -122,7 +122,7 @@ func workloads() []Row {
 		works("x-muster.restart_policy.{max_delay,in_place}", "same as the service flags"),
 		works("x-muster.job.{schedule,time_zone,overlap,missed,run_timeout,history,ttl} x-muster.max_concurrent", "same as the service flags"),
 		accepted("expose ports.[].{name,app_protocol}", "they only document ports"),
-		ignoredExcept("depends_on.*.restart", "false", "services are updated independently; use muster stack restart"),
+		ignoredExcept("depends_on.*.restart", "false", "an unchanged service keeps its tasks; use muster stack restart"),
 		ignored("networks.*.{driver_opts,priority,gw_priority}", oneInterface),
 		ignored("networks.*.mac_address", noMAC),
 		rejected("networks.*.{interface_name,link_local_ips}", oneInterface),

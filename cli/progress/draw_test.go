@@ -91,3 +91,15 @@ func TestLargeServiceShowsOnlyUnfinishedSlots(t *testing.T) {
 		t.Errorf("%d lines, the last %q, want the rest counted", len(got), got[len(got)-1])
 	}
 }
+
+func TestRollbackCountsNoTaskAsUpdated(t *testing.T) {
+	for want, r := range map[string]converge.Report{
+		"web: 2 of 2 running, rolling back":                           {Desired: 2, Running: 2},
+		"web: 1 of 2 on the earlier version, 2 running, rolling back": {Desired: 2, Running: 1, Before: 1},
+	} {
+		r.Phase = clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED
+		if got := (view{service: "web"}).headline(r); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -204,6 +204,7 @@ var addedPorts = []Workload{
 	},
 	{
 		Name: "Frigate adds a port with a login", Interface: Stack, Replicas: 1, Order: stopFirst, Volume: true,
+		NeedsOverride: true,
 		First: open(3, 8554, 8555).and(after(3, 5000).warming(12*time.Second, http.StatusInternalServerError, nil)).
 			at(routed(5000), internal(5000).every(1), published(8554).over(Events).every(2), published(8555).unused()).
 			checking(5000),

@@ -14,9 +14,14 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Order adds the prerequisites of the services to a deploy or an image update. after is the state after that change, and
-// builds is as in ApplyRequest.
+// Order adds the prerequisites to a deploy. It also renews those of unfinished services, because the deploy declares the whole
+// stack. after is the state after the change, and builds is as in ApplyRequest.
 func Order(c *raftpb.ChangeStack, before, after *state.State, builds map[string]string) {
+	addPrerequisites(c, before, after, builds, func(svc *clusterpb.Service) bool { return !order.IsFinished(svc) })
+}
+
+// addPrerequisites orders the services that a change gives a new version, and those that renews selects.
+func addPrerequisites(c *raftpb.ChangeStack, before, after *state.State, builds map[string]string, renews func(*clusterpb.Service) bool) {
 	if !feature.OrderedDeploys.In(before.Cluster()) {
 		return
 	}
@@ -26,7 +31,7 @@ func Order(c *raftpb.ChangeStack, before, after *state.State, builds map[string]
 	c.Prerequisites = make(map[string]*clusterpb.Prerequisites)
 	for _, svc := range services {
 		old, _ := before.Service(svc.GetId())
-		hasWork := svc.GetSpecVersion() != old.GetSpecVersion() || !order.IsFinished(svc)
+		hasWork := svc.GetSpecVersion() != old.GetSpecVersion() || renews(svc)
 		if !hasWork || isRollingBack(svc) {
 			continue
 		}

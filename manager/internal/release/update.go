@@ -182,7 +182,7 @@ func ordered(st *state.State, update *raftpb.Change) (*raftpb.Change, error) {
 			return nil, errtext.Preconditionf("job %s is running, and needs a service that the update would replace", svc.GetSpec().GetName())
 		}
 	}
-	Order(c, st, after, nil)
+	addPrerequisites(c, st, after, nil, func(*clusterpb.Service) bool { return false }) // only a user may continue a failed deploy
 	return update, nil
 }
 

@@ -103,3 +103,20 @@ func imageGroupAfter(svc *clusterpb.Service, p *raftpb.PutService) *clusterpb.Im
 	}
 	return &clusterpb.ImageGroup{Name: p.GetImageGroup(), SpecVersion: svc.GetSpecVersion()}
 }
+
+// replaceUnusedSnapshot gives a job whose run has waited a newer snapshot instead of the one from before that wait. Restoring
+// the older one would discard more writes. svc replaces old, and may be modified.
+func replaceUnusedSnapshot(old, svc *clusterpb.Service, name string) {
+	svc.History = slices.Clone(svc.GetHistory())
+	unused := &svc.InitialSnapshot
+	for i, r := range svc.GetHistory() {
+		r = shallow(r)
+		svc.History[i] = r
+		if r.GetSpecVersion() < old.GetSpecVersion() {
+			unused = &r.Snapshot
+		} else {
+			r.Snapshot = ""
+		}
+	}
+	*unused = name
+}

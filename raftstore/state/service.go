@@ -13,6 +13,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/oneoff"
+	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/file"
@@ -236,6 +237,9 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		tx.liftGuards(old, svc)
 	}
 	svc.ImageGroup = imageGroupAfter(svc, p)
+	if p.GetSnapshot() != "" && order.AwaitsFirstRun(old, tx.tasks.with(taskByService, old.GetId())) {
+		replaceUnusedSnapshot(old, svc, p.GetSnapshot())
+	}
 	set(tx, &tx.services, svc)
 	tx.recordInOthers(old, svc, p)
 	tx.propagateImages(svc)

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/muster/muster/internal/image/imageupdate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -15,6 +16,11 @@ const maxRestarts = 5
 // KeepsFailing reports whether a job's task has been restarted so often that nothing should wait for it.
 func KeepsFailing(t *clusterpb.Task) bool {
 	return max(t.GetRestarted(), t.GetStatus().GetRestarted()) >= maxRestarts
+}
+
+// AwaitsFirstRun reports whether a job waits for prerequisites, and its current version has never started.
+func AwaitsFirstRun(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
+	return isJob(svc) && svc.GetPrerequisites() != nil && !imageupdate.HasStarted(svc, tasks)
 }
 
 // IsAtWork reports whether stopping a job's tasks could interrupt its work. A task that waits for a node or for its restart

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/image/imageupdate"
 	"github.com/muster/muster/internal/task/guard"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -46,7 +47,8 @@ func asksForSnapshot(put *raftpb.PutService) bool {
 func NeedsSnapshot(before, after *state.State, put *raftpb.PutService) bool {
 	was, exists := before.Service(put.GetId())
 	is, _ := after.Service(put.GetId())
-	runsJob := asksForSnapshot(put) && is.GetSpecVersion() != was.GetSpecVersion()
+	willRun := is.GetSpecVersion() != was.GetSpecVersion() || order.AwaitsFirstRun(was, before.TasksOf(was.GetId()))
+	runsJob := asksForSnapshot(put) && willRun
 	movesDigest := exists && hasUpdates(before, put) && !slices.Equal(versionsOf(was), versionsOf(is))
 	return runsJob || movesDigest
 }

@@ -1,10 +1,15 @@
 package plan
 
 import (
+	"slices"
+
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/internal/release"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // orderServices makes the services of a deploy one release. A rollback waits for nothing.
@@ -12,8 +17,24 @@ func (p *planner) orderServices() error {
 	if p.restored == nil {
 		release.Order(p.change, p.before, p.trial, p.request.GetBuilds())
 		release.Group(p.change, p.before, p.trial, p.request.GetBuilds())
+		p.renewSnapshots()
 	}
 	return p.spareJobs()
+}
+
+// renewSnapshots writes the unchanged jobs that have waited since an earlier deploy, so that they get a current snapshot.
+func (p *planner) renewSnapshots() {
+	for _, svc := range state.StackServices(p.trial, p.request.GetStack()) {
+		isWritten := slices.ContainsFunc(p.change.GetServices(), func(put *raftpb.PutService) bool { return put.GetId() == svc.GetId() })
+		if isWritten || len(svc.GetSpec().GetJob().GetSnapshotBefore()) == 0 {
+			continue
+		}
+		if old, _ := p.before.Service(svc.GetId()); order.AwaitsFirstRun(old, p.before.TasksOf(old.GetId())) {
+			p.change.Services = append(p.change.Services, &raftpb.PutService{
+				Id: old.GetId(), Version: old.GetVersion(), Spec: old.GetSpec(), Images: old.GetImages(), Restarts: old.GetRestarts(),
+			})
+		}
+	}
 }
 
 // spareJobs finds the running jobs that the change would interrupt. A migration that stops halfway may leave a schema that

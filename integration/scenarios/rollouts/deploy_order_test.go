@@ -370,3 +370,38 @@ func TestStackScalesWhileTheUpdateOfItsDatabaseIsPaused(t *testing.T) {
 		s.Run("", "service scale -q --timeout 1m shop_worker=2", 0, "")
 	})
 }
+
+func TestImageUpdateContinuesNoFailedDeploy(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(2, completes, works, works)
+		s.Script(s.Registry.Push("db:2", "broken"), cannotStart)
+		other := `  blog: {image: "web:1", x-muster: {image_updates: {mode: notify}}}` + "\nvolumes: {data"
+		s.Run(strings.Replace(application{code: 2, database: 2}.String(), "volumes: {data", other, 1), deployShop, command.ExitRolledBack, "")
+		s.Registry.Push("web:1", "new blog")
+		s.Run("", "service update-image -q shop_blog", 0, "")
+		time.Sleep(time.Minute)
+		s.expectNever("app:2", "migrate", "web", "worker")
+	})
+}
+
+func TestJobThatHasWaitedGetsACurrentSnapshot(t *testing.T) {
+	file := func(a application) string {
+		return strings.Replace(a.String(), "command: migrate,", "command: migrate, x-muster: {snapshot_before: [data]},", 1)
+	}
+	for name, fix := range map[string]application{"same job": {code: 2}, "another job": {code: 3}} {
+		t.Run(name, func(t *testing.T) {
+			withApplication(t, 1, application{}, func(s appScene) {
+				s.push(2, completes, works, works)
+				s.push(3, completes, works, works)
+				s.Script(s.Registry.Push("db:2", "broken"), cannotStart)
+				s.Run(file(application{code: 2, database: 2}), deployShop, command.ExitRolledBack, "")
+				time.Sleep(time.Hour)
+				hour := time.Now().UTC().Format("20060102-15")
+				s.Run(file(fix), deployShop, 0, "")
+				if restore := s.RestoreIn("stack rollback -q shop"); !strings.Contains(restore, hour) {
+					t.Errorf("got %q, want a snapshot from the hour %s", restore, hour)
+				}
+			})
+		})
+	}
+}

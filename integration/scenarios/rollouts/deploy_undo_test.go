@@ -87,16 +87,26 @@ func TestServiceWithAVolumeStaysWhenAnotherFails(t *testing.T) {
 	})
 }
 
-func TestChangeOfSettingsRollsBackAlone(t *testing.T) {
-	withApplication(t, 1, application{web: rollsBack}, func(s appScene) {
-		s.Run(application{code: 1, web: "environment: {A: b}", worker: "environment: {A: b}"}.String(), deployShop, 0, "")
-		worker := s.Serving("shop_worker")[0].GetId()
-		s.Run("", "service rollback -q shop_web", 0, "")
-		time.Sleep(time.Minute)
-		if s.Serving("shop_worker")[0].GetId() != worker {
-			t.Error("the worker was replaced")
-		}
-	})
+func TestOnlyServicesThatChangedTogetherRollBackTogether(t *testing.T) {
+	const setting = "environment: {A: b}"
+	for name, row := range map[string]struct {
+		before    application
+		variables int
+	}{
+		"one deploy":  {application{}, 0},
+		"two deploys": {application{worker: setting}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withApplication(t, 1, row.before, func(s appScene) {
+				s.Run(application{code: 1, web: setting, worker: setting}.String(), deployShop, 0, "")
+				s.Run("", "service rollback -q shop_web", 0, "")
+				time.Sleep(time.Minute)
+				if env := pod.Main(s.Serving("shop_worker")[0].GetSpec()).GetEnv(); len(env) != row.variables {
+					t.Errorf("the worker has the variables %v, want %d", env, row.variables)
+				}
+			})
+		})
+	}
 }
 
 func TestManualRollbackTakesTheImageGroupAlong(t *testing.T) {
@@ -123,7 +133,7 @@ func TestRollbackChangesNoServiceOutsideTheScope(t *testing.T) {
 		s.Run(strings.ReplaceAll(file, "app:1", "app:2"), deployShop, 0, "")
 		user := scenario.ConnectUser(s.Ctx, s.Cluster, "web-team", "deployer,name=shop_web")
 		defer user.Close()
-		user.Expect(s.Ctx, `RollbackService service:"shop_web"`, "other services keep the image")
+		user.Expect(s.Ctx, `RollbackService service:"shop_web"`, "other services with the same image keep their version")
 		time.Sleep(time.Minute)
 		s.expectServing("app:1", "web")
 		s.expectServing("app:2", "worker")

@@ -15,7 +15,7 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// takeGroupAlong lets the services that got their image with svc follow its rollback, if the user may roll all of them back.
+// takeGroupAlong lets the services of the image group of svc follow its rollback, if the user may roll all of them back.
 // It returns warnings that name the services that follow and those that do not.
 func takeGroupAlong(ctx context.Context, st *state.State, svc *clusterpb.Service, rollback *raftpb.PutService) (warnings []string) {
 	rollback.ImageGroup = svc.GetImageGroup().GetName()
@@ -37,7 +37,7 @@ func takeGroupAlong(ctx context.Context, st *state.State, svc *clusterpb.Service
 	undo := "muster stack rollback " + stack.Of(svc.GetSpec())
 	if slices.ContainsFunc(rest, isForbidden) {
 		rollback.ImageGroup = ""
-		return []string{fmt.Sprintf("other services keep the image that they got in the same deploy; %q undoes the whole deploy", undo)}
+		return []string{fmt.Sprintf("other services with the same image keep their version of that deploy; %q undoes the whole deploy", undo)}
 	}
 	var following, staying []string
 	for _, other := range rest {
@@ -48,10 +48,10 @@ func takeGroupAlong(ctx context.Context, st *state.State, svc *clusterpb.Service
 		}
 	}
 	if len(following) > 0 {
-		warnings = append(warnings, "these services got the same image, and are rolled back too: "+strings.Join(following, ", "))
+		warnings = append(warnings, "these services have the same image and changed in the same deploy, so they are rolled back too: "+strings.Join(following, ", "))
 	}
 	if len(staying) > 0 {
-		warnings = append(warnings, fmt.Sprintf("these services got the same image, but keep it because they have a volume: %s; %q undoes the whole deploy",
+		warnings = append(warnings, fmt.Sprintf("these services have the same image, but keep their version because they have a volume: %s; %q undoes the whole deploy",
 			strings.Join(staying, ", "), undo))
 	}
 	return warnings

@@ -52,8 +52,8 @@ func imageOf(svc *clusterpb.Service) string {
 
 func imageIn(r *clusterpb.SpecRecord) string { return pod.Image(r.GetSpec().GetTask(), r.GetImages()) }
 
-// Group marks the services that a deploy moves to the same new image, so that they are rolled back together. The arguments
-// are those of [Order].
+// Group marks the services that share an image and get a new version in a deploy, so that they are rolled back together. The
+// arguments are those of [Order].
 func Group(c *raftpb.ChangeStack, before, after *state.State, builds map[string]string) {
 	if !feature.OrderedDeploys.In(before.Cluster()) {
 		return
@@ -63,7 +63,7 @@ func Group(c *raftpb.ChangeStack, before, after *state.State, builds map[string]
 	for _, put := range c.GetServices() {
 		old, existed := before.Service(put.GetId())
 		svc, _ := after.Service(put.GetId())
-		if existed && imageOf(old) != imageOf(svc) {
+		if existed && svc.GetSpecVersion() != old.GetSpecVersion() {
 			moved[sets[put.GetId()]] = append(moved[sets[put.GetId()]], put)
 		}
 	}

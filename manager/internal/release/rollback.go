@@ -20,8 +20,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// releaseVersion returns the spec version that a service got when it last moved to a new image with others, by a deploy or
-// an image update. It is 0 if there was none.
+// releaseVersion returns the spec version that a service last got together with others of its image, in a deploy or an image
+// update. It is 0 if there was none.
 func releaseVersion(svc *clusterpb.Service) uint64 {
 	return max(svc.GetImageUpdateVersion(), svc.GetImageGroup().GetSpecVersion())
 }
@@ -31,7 +31,7 @@ func isDeployed(svc *clusterpb.Service) bool {
 	return svc.GetImageGroup().GetSpecVersion() > svc.GetImageUpdateVersion()
 }
 
-// MovedWith returns the other services that got their image in a service's last release.
+// MovedWith returns the other services with the same image that took part in a service's last release.
 func MovedWith(st *state.State, svc *clusterpb.Service) []*clusterpb.Service {
 	if releaseVersion(svc) == 0 {
 		return nil
@@ -55,14 +55,16 @@ func sinceRelease(svc *clusterpb.Service) []version.Version {
 	if i < 0 {
 		return nil
 	}
-	for i+1 < len(all) && all[i].Verdict != version.Passed && haveSameImages(all[i].Last(), all[i+1].First()) {
+	for i+1 < len(all) && takesOver(all[i], all[i+1]) {
 		i++
 	}
 	return all[i:]
 }
 
-func haveSameImages(a, b *clusterpb.SpecRecord) bool {
-	return imageIn(a) == imageIn(b) && slices.EqualFunc(a.GetImages(), b.GetImages(), samePin)
+func takesOver(v, next version.Version) bool {
+	a, b := v.Last(), next.First()
+	fellShort := v.Verdict == version.Untested || v.Verdict == version.Failed
+	return fellShort && imageIn(a) == imageIn(b) && slices.EqualFunc(a.GetImages(), b.GetImages(), samePin)
 }
 
 func samePin(a, b *clusterpb.ResolvedImage) bool { return a.GetPinned() == b.GetPinned() }

@@ -12,7 +12,6 @@ import (
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/job"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/rollout"
 )
 
 // WaitingServices yields the services that have prerequisites, ordered by ID.
@@ -85,11 +84,23 @@ func (tx *tx) keepDependentsWaiting(old *clusterpb.Service) {
 		return strings.EqualFold(d.GetService(), name) && d.GetCondition() == dependency.Completed
 	}
 	for _, svc := range slices.Collect(tx.services.with(serviceByDependency, nameKey(name))) {
-		isLater := svc.GetSpecVersion() >= old.GetSpecVersion() && !rollout.IsRollback(svc.GetUpdate().GetState())
+		// A service that a stack's rollback recreates has the version of this command.
+		isLater := svc.GetSpecVersion() >= old.GetSpecVersion() && svc.GetSpecVersion() != tx.index && !isRestored(svc)
 		if isLater && svc.GetPrerequisites() == nil && slices.ContainsFunc(svc.GetSpec().GetDependsOn(), awaitsJob) {
 			tx.setPrerequisites(svc, []string{name}, old.GetSpecVersion())
 		}
 	}
+}
+
+// isRestored reports whether a rollback has given a service its spec version. It reads the history, because a job has no
+// rollout.
+func isRestored(svc *clusterpb.Service) bool {
+	for _, r := range slices.Backward(svc.GetHistory()) {
+		if r.GetSpecVersion() != svc.GetSpecVersion() {
+			return r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
+		}
+	}
+	return false
 }
 
 // imageGroupAfter returns the image group of svc, which a write has just changed. A user's rollback takes the others along

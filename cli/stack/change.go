@@ -77,7 +77,7 @@ func (o *changeOptions) waitAndSummarize(ctx context.Context, env *command.Env, 
 	if o.Timeout == 0 {
 		deadline = time.Now().Add(rollbackLimit)
 	}
-	reportHalfway(ctx, env, name, deadline)
+	reportHalfway(ctx, env, name, plan, deadline)
 	return err
 }
 
@@ -111,12 +111,20 @@ var errSuperseded = errors.New("superseded")
 // servicesAt returns the services of a stack. It fails if a later declaration has superseded the given revision.
 func servicesAt(ctx context.Context, env *command.Env, name string, revision uint64) ([]*controlpb.ServiceView, error) {
 	r, err := getStack(ctx, env, name)
+	if err != nil {
+		return nil, err
+	}
+	return r.GetServices(), checkLatest(r, name, revision)
+}
+
+// checkLatest fails if a later declaration has superseded a revision.
+func checkLatest(r *controlpb.GetStackResponse, name string, revision uint64) error {
 	for _, later := range slices.Backward(r.GetStack().GetStack().GetRevisions()) {
 		if later.GetNumber() > revision && !movesImages(later) {
-			return nil, fmt.Errorf("stack %s: revision %d was %w by revision %d while waiting for it", name, revision, errSuperseded, later.GetNumber())
+			return fmt.Errorf("stack %s: revision %d was %w by revision %d while waiting for it", name, revision, errSuperseded, later.GetNumber())
 		}
 	}
-	return r.GetServices(), err
+	return nil
 }
 
 // movesImages reports whether a revision keeps the declaration of the one before it.

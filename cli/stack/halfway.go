@@ -34,7 +34,7 @@ func getProgress(ctx context.Context, env *command.Env, name string) (*controlpb
 
 // reportHalfway prints what each service runs after a failed deploy. Until the deadline, it first waits for the rollbacks
 // that the failure has caused. It prints nothing if the managers are too old to report that.
-func reportHalfway(ctx context.Context, env *command.Env, name string, deadline time.Time) {
+func reportHalfway(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan, deadline time.Time) {
 	r, err := getProgress(ctx, env, name)
 	for err == nil && slices.ContainsFunc(r.GetProgress(), (*controlpb.RevisionProgress).GetRollingBack) && time.Now().Before(deadline) {
 		if !wait.Sleep(ctx, progressPoll) {
@@ -42,17 +42,30 @@ func reportHalfway(ctx context.Context, env *command.Env, name string, deadline 
 		}
 		r, err = getProgress(ctx, env, name)
 	}
-	if err == nil && slices.ContainsFunc(r.GetProgress(), isTouched) {
-		writeHalfway(env.Err, name, r)
+	isRelevant := isTouched
+	if plan.GetUnchanged() { // the revision may have been complete for months
+		isRelevant = isIncomplete
+	}
+	if err != nil || !slices.ContainsFunc(r.GetProgress(), isRelevant) {
+		return
+	}
+	isUndone := writeHalfway(env.Err, name, r)
+	// After a later deploy, the command would undo that one.
+	if !isUndone && checkLatest(r, name, plan.GetRevision()) == nil {
+		line(env.Err, "to undo the deploy, run %q", undoCommand(name, r))
 	}
 }
 
 // isTouched reports whether the current revision concerns a service.
-func isTouched(p *controlpb.RevisionProgress) bool {
-	return p.GetChanged() || p.GetPending() || p.GetFailed() || p.GetPreviousTasks() > 0
+func isTouched(p *controlpb.RevisionProgress) bool { return p.GetChanged() || isIncomplete(p) }
+
+// isIncomplete reports whether a service has not reached the current revision.
+func isIncomplete(p *controlpb.RevisionProgress) bool {
+	return p.GetPending() || p.GetFailed() || p.GetPreviousTasks() > 0
 }
 
-func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) {
+// writeHalfway prints what each service runs, and reports whether all are back on their previous version.
+func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) bool {
 	isUndone, rows := true, []string(nil)
 	for i, p := range r.GetProgress() {
 		view := r.GetServices()[i]
@@ -69,9 +82,7 @@ func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) {
 	table := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
 	fmt.Fprintf(table, "  SERVICE\tRUNS\n%s\n", strings.Join(rows, "\n"))
 	_ = table.Flush() // the deploy's error matters more
-	if !isUndone {
-		line(w, "to undo the deploy, run %q", undoCommand(name, r))
-	}
+	return isUndone
 }
 
 // versionsOf describes which versions a service runs.

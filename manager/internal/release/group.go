@@ -52,8 +52,8 @@ func imageOf(svc *clusterpb.Service) string {
 
 func imageIn(r *clusterpb.SpecRecord) string { return pod.Image(r.GetSpec().GetTask(), r.GetImages()) }
 
-// Group marks the services that share an image and get a new version in a deploy, so that they are rolled back together. The
-// arguments are those of [Order].
+// Group marks the services that share an image and get a new version in a deploy, so that they are rolled back together.
+// after is the state after the deploy, and builds is as in ApplyRequest.
 func Group(c *raftpb.ChangeStack, before, after *state.State, builds map[string]string) {
 	if !feature.OrderedDeploys.In(before.Cluster()) {
 		return

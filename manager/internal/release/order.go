@@ -11,34 +11,52 @@ import (
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/job"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
 )
 
 // Order adds the prerequisites to a deploy. It also renews those of unfinished services, because the deploy declares the whole
-// stack. after is the state after the change, and builds is as in ApplyRequest.
-func Order(c *raftpb.ChangeStack, before, after *state.State, builds map[string]string) {
-	addPrerequisites(c, before, after, builds, func(svc *clusterpb.Service) bool { return !order.IsFinished(svc) })
+// stack. declared are the services of the files after the change, and builds is as in ApplyRequest.
+func Order(c *raftpb.ChangeStack, before *state.State, declared []*clusterpb.Service, builds map[string]string) {
+	addPrerequisites(c, before, declared, builds, hasVersionToStart)
 }
 
 // addPrerequisites orders the services that a change gives a new version, and those that renews selects.
-func addPrerequisites(c *raftpb.ChangeStack, before, after *state.State, builds map[string]string, renews func(*clusterpb.Service) bool) {
+func addPrerequisites(
+	c *raftpb.ChangeStack, before *state.State, services []*clusterpb.Service, builds map[string]string, renews func(*clusterpb.Service) bool,
+) {
 	if !feature.OrderedDeploys.In(before.Cluster()) {
 		return
 	}
-	services := state.StackServices(after, c.GetName())
 	g := graphOf(services)
 	g.addSharedImages(services, imageSets(services, builds), before)
 	c.Prerequisites = make(map[string]*clusterpb.Prerequisites)
 	for _, svc := range services {
 		old, _ := before.Service(svc.GetId())
 		hasWork := svc.GetSpecVersion() != old.GetSpecVersion() || renews(svc)
-		if !hasWork || isRollingBack(svc) {
+		if !hasWork || isRollingBack(svc) || awaitsUndoneJob(old, svc, services) {
 			continue
 		}
 		if names := g.prerequisites(svc); len(names) > 0 || svc.GetPrerequisites() != nil {
 			c.Prerequisites[svc.GetId()] = &clusterpb.Prerequisites{Services: names}
 		}
 	}
+}
+
+// hasVersionToStart reports whether a service has not finished its last change. The last run of a scheduled job is
+// irrelevant, because no deploy repeats it.
+func hasVersionToStart(svc *clusterpb.Service) bool {
+	return svc.GetPrerequisites() != nil || !job.IsScheduled(svc.GetSpec()) && !order.IsFinished(svc)
+}
+
+// awaitsUndoneJob reports whether a service's new image still waits for a job that was rolled back before it completed, and
+// that the write does not run again. The service then keeps its prerequisites.
+func awaitsUndoneJob(old, svc *clusterpb.Service, services []*clusterpb.Service) bool {
+	isUndone := func(other *clusterpb.Service) bool {
+		isAwaited := slices.Contains(old.GetPrerequisites().GetServices(), other.GetSpec().GetName())
+		return isAwaited && job.Current(other.GetJob()).GetState() == job.Replaced
+	}
+	return !rollout.IsOver(old.GetUpdate().GetState()) && imageOf(old) == imageOf(svc) && slices.ContainsFunc(services, isUndone)
 }
 
 // edge leads to a service that comes first.
@@ -123,11 +141,19 @@ func (g graph) addSharedImages(services []*clusterpb.Service, sets map[string]st
 		// A job without any declared order might poll a new service, and both would then wait forever.
 		isOrdered := len(needed) > 0 || slices.ContainsFunc(peers, func(svc *clusterpb.Service) bool { return g.reached(svc)[first.GetId()] != nil })
 		for _, svc := range peers {
-			if isOrdered || hasPlacedTask(before, svc) {
+			if (isOrdered || hasPlacedTask(before, svc)) && !isPastJob(before, svc, first) {
 				g[svc.GetId()] = append(g[svc.GetId()], edge{to: first, completes: true})
 			}
 		}
 	}
+}
+
+// isPastJob reports whether a write leaves a job unchanged, and gives a service no other image than the one that it has
+// rolled out.
+func isPastJob(before *state.State, svc, first *clusterpb.Service) bool {
+	old, exists := before.Service(svc.GetId())
+	oldJob, _ := before.Service(first.GetId())
+	return exists && order.IsFinished(old) && imageOf(old) == imageOf(svc) && oldJob.GetSpecVersion() == first.GetSpecVersion()
 }
 
 func hasPlacedTask(st *state.State, svc *clusterpb.Service) bool {

@@ -14,7 +14,6 @@ import (
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
-	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -45,10 +44,7 @@ func pendingFollowers(st *state.State, services []*clusterpb.Service) map[string
 	ids := make(map[string]bool)
 	for _, svc := range services {
 		for _, put := range Followers(st, svc) {
-			if !ids[put.GetId()] {
-				_, err := raftstore.DryRun(st, state.PutService(put))
-				ids[put.GetId()] = err == nil
-			}
+			ids[put.GetId()] = true
 		}
 	}
 	return ids

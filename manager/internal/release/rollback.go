@@ -17,6 +17,7 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -136,7 +137,7 @@ func Followers(st *state.State, failed *clusterpb.Service) (puts []*raftpb.PutSe
 		return nil
 	}
 	followers := slices.DeleteFunc(append(MovedWith(st, failed), failed), func(svc *clusterpb.Service) bool {
-		return !canRevert(svc) || KeepsRelease(st, svc) || svc != failed && IsAtWork(st, svc)
+		return !canRevert(svc) || staysBehind(st, svc, failed) || svc != failed && IsAtWork(st, svc)
 	})
 	for _, svc := range followers { // no schedule may repeat a migration
 		started = started || RunsAtDeploy(svc.GetSpec()) && imageupdate.HasStarted(svc, st.TasksOf(svc.GetId()))
@@ -147,6 +148,16 @@ func Followers(st *state.State, failed *clusterpb.Service) (puts []*raftpb.PutSe
 		puts = append(puts, put)
 	}
 	return puts
+}
+
+// staysBehind reports whether a service that [canRevert] does not follow a failure. Besides its data, the reason may be that
+// the state rejects its earlier spec, as when another service has taken its port.
+func staysBehind(st *state.State, svc, failed *clusterpb.Service) bool {
+	if KeepsRelease(st, svc) {
+		return true
+	}
+	_, err := raftstore.DryRun(st, state.PutService(RestoreBefore(svc, failed)))
+	return err != nil
 }
 
 // canRevert reports whether a service runs its last release, and still has the spec from before it.

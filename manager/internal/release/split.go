@@ -44,6 +44,6 @@ func LeftBehind(st *state.State, svc *clusterpb.Service) []*clusterpb.Service {
 		return nil
 	}
 	return slices.DeleteFunc(StillOnRelease(st, svc), func(other *clusterpb.Service) bool {
-		return !KeepsRelease(st, other) || TagOf(mainImage(other)) == TagOf(mainImage(svc))
+		return !staysBehind(st, other, svc) || TagOf(mainImage(other)) == TagOf(mainImage(svc))
 	})
 }

@@ -182,7 +182,8 @@ func ordered(st *state.State, update *raftpb.Change) (*raftpb.Change, error) {
 			return nil, errtext.Preconditionf("job %s is running, and needs a service that the update would replace", svc.GetSpec().GetName())
 		}
 	}
-	addPrerequisites(c, st, after, nil, func(*clusterpb.Service) bool { return false }) // only a user may continue a failed deploy
+	// Only a user may continue a failed deploy, so the update renews no prerequisites.
+	addPrerequisites(c, st, state.StackServices(after, c.GetName()), nil, func(*clusterpb.Service) bool { return false })
 	return update, nil
 }
 

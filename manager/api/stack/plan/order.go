@@ -1,21 +1,25 @@
 package plan
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/internal/release"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
 // orderServices makes the services of a deploy one release. A rollback waits for nothing.
 func (p *planner) orderServices() error {
 	if p.restored == nil {
-		release.Order(p.change, p.before, p.trial, p.request.GetBuilds())
+		declared := slices.DeleteFunc(state.StackServices(p.trial, p.request.GetStack()), p.isOrphan)
+		release.Order(p.change, p.before, declared, p.request.GetBuilds())
 		release.Group(p.change, p.before, p.trial, p.request.GetBuilds())
 		p.renewSnapshots()
 	}
@@ -35,6 +39,25 @@ func (p *planner) renewSnapshots() {
 			})
 		}
 	}
+}
+
+// isOrphan reports whether a service stays in the stack although the files no longer declare it. Nothing waits for such a
+// service, because no deploy repairs it.
+func (p *planner) isOrphan(svc *clusterpb.Service) bool {
+	return p.objects[serviceKey(svc.GetSpec())].GetAction() == stack.Orphan
+}
+
+// prerequisitesWithoutOrphans returns the planned prerequisites of the services that have been waiting for an orphan.
+func (p *planner) prerequisitesWithoutOrphans() map[string]*clusterpb.Prerequisites {
+	planned := maps.Clone(p.change.GetPrerequisites())
+	maps.DeleteFunc(planned, func(id string, _ *clusterpb.Prerequisites) bool {
+		svc, _ := p.before.Service(id)
+		return !slices.ContainsFunc(svc.GetPrerequisites().GetServices(), func(name string) bool {
+			awaited, _ := p.before.ServiceByName(name)
+			return p.isOrphan(awaited)
+		})
+	})
+	return planned
 }
 
 // spareJobs finds the running jobs that the change would interrupt. A migration that stops halfway may leave a schema that

@@ -65,7 +65,8 @@ func (p *planner) withKeptContent() (*clusterpb.ObjectSet, error) {
 }
 
 // finishUnchanged completes a plan that changes no object. A new source, such as an edited comment, replaces that of the
-// current revision, and so do new inputs. A new revision would make the next rollback do nothing.
+// current revision, and so do new inputs. A new revision would make the next rollback do nothing. The plan also ends the
+// waits for a service that has just left the files.
 func (p *planner) finishUnchanged(report *controlpb.StackPlan) *Plan {
 	present := stack.Present(p.record)
 	report.Revision, report.Unchanged = present.GetNumber(), true
@@ -77,8 +78,9 @@ func (p *planner) finishUnchanged(report *controlpb.StackPlan) *Plan {
 	if !proto.Equal(p.next.GetInputs(), present.GetInputs()) {
 		change.Inputs = p.next.GetInputs()
 	}
-	if present != nil && (change.GetSource() != nil || change.GetInputs() != nil) {
-		report.SourceOnly = true
+	change.Prerequisites = p.prerequisitesWithoutOrphans()
+	report.SourceOnly = present != nil && (change.GetSource() != nil || change.GetInputs() != nil)
+	if report.GetSourceOnly() || len(change.GetPrerequisites()) > 0 {
 		plan.Change = state.ChangeStack(change)
 	}
 	return plan

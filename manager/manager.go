@@ -79,8 +79,6 @@ import (
 type Config struct {
 	// Store is this manager's replica of the cluster state. [Manager.Run] runs the store.
 	Store *raftstore.Store
-	// Dir is the directory of the store, in which the manager keeps files that are not replicated. It may be empty.
-	Dir string
 	// Dial opens a connection to the control port of another manager. It must not wait for the
 	// connection to be established.
 	Dial func(addr string) (*grpc.ClientConn, error)
@@ -156,7 +154,7 @@ func New(cfg Config) (*Manager, error) {
 	})
 	m.findings = findings.New(cfg.Store.State, cfg.Diagnoser)
 	m.grants = grant.NewLedger()
-	m.quarantine = quarantine.New(cfg.Store, cfg.Dir, cfg.Log.With("part", "quarantine"))
+	m.quarantine = quarantine.New(cfg.Store, quarantine.DirOf(cfg.Store), cfg.Log.With("part", "quarantine"))
 	m.proxies = routetraffic.NewNodes(cfg.Node)
 	m.findings.Proxies = m.proxies
 	m.findings.Own = cfg.NodeFindings

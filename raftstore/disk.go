@@ -27,6 +27,12 @@ type disk struct {
 	close     func() error
 }
 
+// Reseal implements Store.Files.
+func (d *disk) Reseal() error { return d.files.Reseal() }
+
+// Path returns the directory, in which the manager also keeps its files that are not replicated.
+func (d *disk) Path() string { return d.dir }
+
 // Memory is the in-memory storage of a member without a directory.
 type Memory struct {
 	Log       *raft.InmemStore // also stores the vote

@@ -86,7 +86,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	}
 	s.stall = newStall(s.observedTransport.onlyVoter, c.scale(maxWrite))
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
-	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d.files
+	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
 	if err := d.dropRecoveredLog(); err != nil {
 		return nil, errors.Join(d.openError(err), s.observedTransport.Close(), d.close())

@@ -171,7 +171,6 @@ func (m *member) assembleManager(ctx context.Context) error {
 	}
 	m.manager, err = manager.New(manager.Config{
 		Store:   m.store,
-		Dir:     cfg.Dir,
 		Dial:    m.connect.Forwarding,
 		Node:    m.connect.Node,
 		Connect: m.connect.Dial, LinkSlack: m.node.cfg.linkSlack(),

@@ -10,10 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
 )
@@ -177,5 +180,23 @@ func TestOutageSurvivesARestart(t *testing.T) {
 	run()
 	if _, err := os.Stat(path); !os.IsNotExist(err) {
 		t.Errorf("the file outlasts the outage: %v", err)
+	}
+}
+
+func TestDirOf(t *testing.T) {
+	for _, dir := range []string{"", t.TempDir()} {
+		_, link := raft.NewInmemTransport("m1")
+		store, err := raftstore.Open(t.Context(), raftstore.Config{ID: "m1", Transport: link, Dir: dir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := DirOf(store); got != dir {
+			t.Errorf("got the directory %q, want %q", got, dir)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := store.Run(ctx); err != nil { // closes the store
+			t.Error(err)
+		}
 	}
 }

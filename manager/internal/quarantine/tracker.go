@@ -40,6 +40,14 @@ type Tracker struct {
 	ledger *ledger
 }
 
+// DirOf returns the directory of a store's files. It is empty for a store in memory.
+func DirOf(store *raftstore.Store) string {
+	if files, ok := store.Files.(interface{ Path() string }); ok {
+		return files.Path()
+	}
+	return ""
+}
+
 // New returns a Tracker that keeps its file in dir, or has none if dir is empty. The caller must call [Tracker.Run].
 func New(store *raftstore.Store, dir string, log *slog.Logger) *Tracker {
 	t := &Tracker{store: store, changes: store.SubscribeTo(ownsAddresses), log: log, cursors: semaphore.NewWeighted(1)}

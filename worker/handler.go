@@ -43,8 +43,12 @@ func (h *handler) Register(ctx context.Context) (*dispatchpb.Register, error) {
 		reg.Images, reg.Volumes = h.images.atRegistration(ctx), volumes
 		h.inventory.sent.Store(true)
 	}
+	(*Worker)(h).holdAttempts(ctx, desired)
 	return reg, nil
 }
+
+// Unregistered is called by the agent when a registration has failed or its session has ended.
+func (h *handler) Unregistered() { (*Worker)(h).releaseAttempts() }
 
 // newInstance returns an ID for one run of the daemon.
 func newInstance() string { return id.New() }
@@ -96,7 +100,9 @@ func (h *handler) Due() <-chan struct{} { return h.due }
 
 // Outgoing implements agent.Handler.
 func (h *handler) Outgoing() (msgs []*dispatchpb.SessionRequest) {
-	if index, changed := h.acknowledged(); changed {
+	index, changed := h.acknowledged()
+	(*Worker)(h).releaseIfCurrent(index)
+	if changed {
 		msgs = append(msgs, &dispatchpb.SessionRequest{Kind: &dispatchpb.SessionRequest_Acknowledge{
 			Acknowledge: &dispatchpb.Acknowledge{Index: index},
 		}})
@@ -154,6 +160,9 @@ func (h *handler) Assignments(a *dispatchpb.Assignments) error {
 	// miss their removal when the assignments are resent.
 	if err := h.cfg.State.Apply(a); err != nil {
 		return fmt.Errorf("persist assignments: %w", err)
+	}
+	if a.GetFull() {
+		h.attemptHold.index.Store(next.index)
 	}
 	h.mu.Lock()
 	h.desired = next

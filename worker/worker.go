@@ -40,6 +40,7 @@ type Worker struct {
 	pendingVIPs pendingVIPs
 	stalePeers  stalePeers
 	lostPeers   lostPeers
+	attemptHold attemptHold
 	steering    steering
 	images      *imageReporter
 	volumes     *volumeReporter

@@ -12,7 +12,8 @@ import (
 
 // Handler produces and consumes the messages of a session. Assignments is called in order from its
 // own goroutine and may block, for example on disk I/O. All other methods are called from another
-// goroutine, one at a time, and must not wait for anything that can hang.
+// goroutine, one at a time, and must not wait for anything that can hang. If a Handler also has
+// the method Unregistered(), the agent calls it when it has finished with a manager and its redirects.
 type Handler interface {
 	// Register returns the node's registration at the start of a session.
 	Register(ctx context.Context) (*dispatchpb.Register, error)

@@ -58,6 +58,9 @@ func (f *finder) round(ctx context.Context) (ok bool, err error) {
 // follow runs a session with the manager that was reached, following its redirects. ok reports whether a manager
 // accepted the session. follow calls the callback "settled" as soon as the session is accepted.
 func (f *finder) follow(ctx context.Context, a Attempt[*managerStream], settled func()) (ok bool, err error) {
+	if h, observes := f.cfg.Handler.(interface{ Unregistered() }); observes {
+		defer h.Unregistered()
+	}
 	for attempts := 1; ; attempts++ {
 		if err = a.Err; err == nil {
 			c := &connection{managerStream: a.Conn, cfg: f.cfg, applier: f.applier, idle: &f.idle}

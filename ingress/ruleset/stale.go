@@ -78,13 +78,17 @@ func resetUnassigned(f family, n Names) Rule {
 	return rule(f.nft, "no endpoint", l4proto(unix.IPPROTO_TCP), n.fromNodes(), toUnassigned(f), []expr.Any{&expr.Reject{Type: tcpReset}})
 }
 
+// nexthop loads the gateway of the packet's route, which is a tunnel address if the packet goes to another node.
+func (f family) nexthop() expr.Any {
+	if f.nft == nftables.TableFamilyIPv6 {
+		return &expr.Rt{Register: reg(0), Key: expr.RtNexthop6}
+	}
+	return &expr.Rt{Register: reg(0), Key: expr.RtNexthop4}
+}
+
 // nexthopAndSource loads a key of unknownTo or unknownAs.
 func (f family) nexthopAndSource() []expr.Any {
-	nexthop := &expr.Rt{Register: reg(0), Key: expr.RtNexthop4}
-	if f.nft == nftables.TableFamilyIPv6 {
-		nexthop.Key = expr.RtNexthop6
-	}
-	return []expr.Any{nexthop, f.addr(false, f.portReg)}
+	return []expr.Any{f.nexthop(), f.addr(false, f.portReg)}
 }
 
 // translateUnknownClients replaces a source address that is newer than the tables of the down node that it connects to.

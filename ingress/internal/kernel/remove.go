@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/ingress/internal/netstate"
+	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/ruleset"
 )
 
@@ -12,7 +13,7 @@ import (
 // not restored, because other software may rely on them by now.
 func (k *Handle) Remove() error {
 	for _, fam := range netstate.TableFamilies(k.IPv6) {
-		for _, name := range []string{ruleset.Mesh, ruleset.Zones, ruleset.Calls} {
+		for _, name := range []string{ruleset.Mesh, ruleset.Zones, ruleset.Calls, reserved.AttemptsTable} {
 			if err := ruleset.Remove(ruleset.ID{Family: fam, Name: name}); err != nil {
 				return err
 			}

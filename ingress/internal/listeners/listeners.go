@@ -86,14 +86,7 @@ func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool, queued
 		state = tcpClose
 	}
 	for _, family := range []byte{unix.AF_INET, unix.AF_INET6} {
-		req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
-		body := make([]byte, diagRequest)
-		body[0], body[1] = family, protocol
-		binary.NativeEndian.PutUint32(body[4:], 1<<state)
-		req.AddRawData(body)
-		messages, err := kernel.RetryDump(func() ([][]byte, error) {
-			return req.Execute(unix.NETLINK_SOCK_DIAG, nl.SOCK_DIAG_BY_FAMILY)
-		})
+		messages, err := dump(family, protocol, state)
 		if err != nil {
 			return fmt.Errorf("list listening sockets: %w", err)
 		}
@@ -110,6 +103,18 @@ func eachListener(protocol uint8, do func(at netip.AddrPort, v6Only bool, queued
 		}
 	}
 	return nil
+}
+
+// dump returns an inet_diag_msg for each socket in a state.
+func dump(family, protocol byte, state int) ([][]byte, error) {
+	req := nl.NewNetlinkRequest(nl.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP)
+	body := make([]byte, diagRequest)
+	body[0], body[1] = family, protocol
+	binary.NativeEndian.PutUint32(body[4:], 1<<state)
+	req.AddRawData(body)
+	return kernel.RetryDump(func() ([][]byte, error) {
+		return req.Execute(unix.NETLINK_SOCK_DIAG, nl.SOCK_DIAG_BY_FAMILY)
+	})
 }
 
 // Contested returns the published ports on which the node listens for cluster traffic.

@@ -197,3 +197,6 @@ const MinMTU4 = 576
 func (m MAC) HardwareAddr() net.HardwareAddr { return slices.Clone(m[:]) }
 
 func (m MAC) String() string { return m.HardwareAddr().String() }
+
+// AttemptsTable is the nftables table that holds back the connection attempts of a returning node.
+const AttemptsTable = "muster_attempts"

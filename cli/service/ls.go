@@ -88,6 +88,9 @@ func listRow(env *command.Env, v *controlpb.ServiceView) render.Row {
 func replicasCell(v *controlpb.ServiceView) render.Cell {
 	replicas := text.Replicas(v)
 	if phase := rollout.Name(v.GetService().GetUpdate().GetState()); phase != "" {
+		if v.GetService().GetPrerequisites() != nil {
+			phase = "update waiting"
+		}
 		return render.Cell{Value: replicas, Shown: replicas + " (" + phase + ")"}
 	}
 	return render.Cell{Value: replicas, Shown: replicas}

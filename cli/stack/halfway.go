@@ -74,6 +74,12 @@ func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) bool 
 		isUndone = isUndone && (isBack || !isTouched(p))
 		rows = append(rows, fmt.Sprintf("  %s\t%s%s", p.GetService(), versionsOf(p, view), remarksOn(p, isJob)))
 	}
+	for _, c := range stack.Present(r.GetStack().GetStack()).GetChanges() {
+		if c.GetAction() == stack.Remove && c.GetObject().GetKind() == stack.Service {
+			isUndone = false
+			rows = append(rows, "  "+c.GetObject().GetName()+"\tremoved")
+		}
+	}
 	if isUndone {
 		line(w, "stack %s runs its previous version:", name)
 	} else {
@@ -88,10 +94,12 @@ func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) bool 
 // versionsOf describes which versions a service runs.
 func versionsOf(p *controlpb.RevisionProgress, view *controlpb.ServiceView) (text string) {
 	fresh, previous := p.GetNewTasks(), p.GetPreviousTasks()
+	isJob := spec.IsJob(view.GetService().GetSpec())
+	hasLostReplicas := !isJob && p.GetFailed() && previous < view.GetDesired()
 	switch {
 	case !isTouched(p):
 		return "unchanged"
-	case previous > 0 && (fresh == 0 || spec.IsJob(view.GetService().GetSpec())):
+	case previous > 0 && (fresh == 0 && !hasLostReplicas || isJob):
 		text = "previous"
 	case previous == 0 && fresh > 0:
 		text = "new"
@@ -118,6 +126,8 @@ func remarksOn(p *controlpb.RevisionProgress, isJob bool) string {
 		remarks = append(remarks, "still running")
 	case isJob && p.GetNewTasks() > 0 && p.GetPreviousTasks() > 0:
 		remarks = append(remarks, "the new version has run, and its changes to data remain")
+	case !isJob && isTouched(p) && p.GetNewTasks()+p.GetPreviousTasks() == 0:
+		remarks = append(remarks, "no task is running")
 	case p.GetPending() && !p.GetFailed() && p.GetNewTasks() == 0:
 		remarks = append(remarks, "the new version is waiting")
 	}

@@ -32,10 +32,23 @@ func TestHalfwayDeployPrintsWhatRunsWhere(t *testing.T) {
 			" shop_web previous (app:1; the new version is waiting)",
 			" shop_worker previous (app:1; the new version is waiting)",
 			`to undo the deploy, run "muster stack rollback shop"`)
+		s.Run("", "stack services shop", 0, "1/1 (update waiting)")
 		s.Run("", "stack rollback -q shop", 0, "")
 		s.expectServing("app:1", "web", "worker")
 		s.expectServing("db:1", "db")
 		s.expectNever("app:2", "web", "worker")
+	})
+}
+
+func TestHalfwayDeployPrintsWhatIsMissing(t *testing.T) {
+	const replicas = "deploy: {replicas: 2}"
+	withApplication(t, 1, application{web: replicas}, func(s appScene) {
+		s.push(2, completes, cannotStart, cannotStart)
+		s.deployFails(application{code: 2, web: replicas}, command.ExitPaused,
+			" shop_web 0 of 2 new, 1 of 2 previous, failed (app:1)",
+			" shop_worker 0 of 1 new, 0 of 1 previous, failed (no task is running)")
+		withoutWorker := regexp.MustCompile(`  worker:.*\n`).ReplaceAllString(application{code: 2, web: replicas}.String(), "")
+		s.Run(withoutWorker, deployShop+" --prune", command.ExitPaused, "shop_worker    removed")
 	})
 }
 

@@ -111,6 +111,9 @@ func checkVersions[T any](d diff, p access.Permission, get func(*state.State, st
 }
 
 func (d diff) service(serviceID string) error {
+	if d.onlyKeepsWaiting(serviceID) {
+		return nil
+	}
 	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Service, serviceID, serviceObject)
 	if err != nil || next == nil {
 		return err
@@ -131,6 +134,19 @@ func (d diff) service(serviceID string) error {
 		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), d.after.checkNewRun(old, next))
 	}
 	return nil
+}
+
+// onlyKeepsWaiting reports whether a change only gives a service its first prerequisites. The rollback of a job does that to the
+// services that were already waiting for it, and needs no right to them.
+func (d diff) onlyKeepsWaiting(serviceID string) bool {
+	old, _ := d.before.st.Service(serviceID)
+	next, _ := d.after.st.Service(serviceID)
+	if old == nil || old.GetPrerequisites() != nil || next.GetPrerequisites() == nil {
+		return false
+	}
+	next = proto.CloneOf(next)
+	next.Prerequisites = nil
+	return equal(old, next)
 }
 
 // checkRelease authorizes what the leader will later do to other services on behalf of this one: move those with the same

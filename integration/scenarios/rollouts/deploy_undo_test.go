@@ -152,3 +152,20 @@ func TestRollbackChangesNoServiceOutsideTheScope(t *testing.T) {
 		s.expectServing("app:2", "worker")
 	})
 }
+
+func TestRollbackOfAJobNeedsNoRightToItsDependents(t *testing.T) {
+	withShop(t, 1, func(images scenario.ImageScene) {
+		s := appScene{images}
+		s.push(1, completes, works, works)
+		s.push(2, exitsWithError, works, works)
+		s.Run("", "service create -q --name shop_migrate --mode replicated-job --restart-condition none app:1", 0, "")
+		s.Run("", "service create -q --name shop_web --depends-on shop_migrate:completed app:1", 0, "")
+		s.Run("", "service update -q --image app:2 shop_migrate", command.ExitFailure, "")
+		s.Run("", "service update -d --image app:2 shop_web", 0, "")
+		user := scenario.ConnectUser(s.Ctx, s.Cluster, "data-team", "deployer,name=shop_migrate")
+		defer user.Close()
+		user.Expect(s.Ctx, `RollbackService service:"shop_migrate"`, scenario.Succeeds)
+		time.Sleep(time.Minute)
+		s.expectNever("app:2", "web")
+	})
+}

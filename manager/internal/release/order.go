@@ -10,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
@@ -138,10 +139,10 @@ func (g graph) addSharedImages(services []*clusterpb.Service, sets map[string]st
 		if slices.ContainsFunc(peers, func(svc *clusterpb.Service) bool { return needed[svc.GetId()] != nil }) {
 			continue
 		}
-		// A job without any declared order might poll a new service, and both would then wait forever.
+		// A job without any declared order might poll a service that does not serve, and both would then wait forever.
 		isOrdered := len(needed) > 0 || slices.ContainsFunc(peers, func(svc *clusterpb.Service) bool { return g.reached(svc)[first.GetId()] != nil })
 		for _, svc := range peers {
-			if (isOrdered || hasPlacedTask(before, svc)) && !isPastJob(before, svc, first) {
+			if (isOrdered || serves(before, svc)) && !isPastJob(before, svc, first) {
 				g[svc.GetId()] = append(g[svc.GetId()], edge{to: first, completes: true})
 			}
 		}
@@ -156,9 +157,9 @@ func isPastJob(before *state.State, svc, first *clusterpb.Service) bool {
 	return exists && order.IsFinished(old) && imageOf(old) == imageOf(svc) && oldJob.GetSpecVersion() == first.GetSpecVersion()
 }
 
-func hasPlacedTask(st *state.State, svc *clusterpb.Service) bool {
+func serves(st *state.State, svc *clusterpb.Service) bool {
 	for t := range st.TasksOf(svc.GetId()) {
-		if t.GetNodeId() != "" {
+		if lifecycle.Serving(t) {
 			return true
 		}
 	}

@@ -71,7 +71,7 @@ func (r *Responses) sample(_ context.Context, serviceID string) (samples []*traf
 			samples = append(samples, &trafficpb.Sample{
 				SpecVersion: version.specVersion, AgeMillis: uint32(time.Since(one.at).Milliseconds()), Client: one.client,
 				Failed: one.status == 0 || one.status >= http.StatusInternalServerError,
-				Status: uint32(one.status), Port: one.port,
+				Status: uint32(one.status), Port: one.port, Rejected: one.status == http.StatusNotFound,
 			})
 		}
 	}
@@ -107,7 +107,8 @@ func Request(entry *Node, host string, number int) (status int) {
 
 // respond returns the status of a request. If the variable UPSTREAM has a value such as "shop_api:80", the container forwards
 // the request to that service's VIP, like nginx. If REQUIRES names a job, it fails once that job has completed a run of
-// another image tag, like an old version on a new schema.
+// another image tag, like an old version on a new schema. The upstream responds with 404 unless its PREFIX is the container's
+// UPSTREAM_PREFIX.
 func (c Container) respond(port uint16, number int) int {
 	status, st := c.Status(port), c.node.cluster.State()
 	if migration, ok := st.ServiceByName(c.variable("REQUIRES")); ok {
@@ -130,6 +131,9 @@ func (c Container) respond(port uint16, number int) int {
 	next, ok := reachableContainer(c.node.cluster, taskIDs[number/2%len(taskIDs)]) // not in step with the proxy's choice
 	if !ok || !next.Listens(uint16(target)) {
 		return http.StatusBadGateway
+	}
+	if next.variable("PREFIX") != c.variable("UPSTREAM_PREFIX") {
+		return http.StatusNotFound
 	}
 	return next.respond(uint16(target), number)
 }

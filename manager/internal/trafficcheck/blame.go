@@ -24,14 +24,14 @@ const (
 
 // chooseTrial returns the trial that decides about the rollout, or false if no route has evidence. An objection stays
 // with its route, so that good responses on another route cannot refute it. Otherwise the worst route decides.
-func (d deploy) chooseTrial(own trial, others []routeResponses) (trial, bool) {
+func (d deploy) chooseTrial(own trial, r round) (trial, bool) {
 	var trials []trial
 	if len(routetraffic.Routes(d.st, d.svc)) > 0 || own.stored != nil && own.stored.GetRoute() == "" {
-		trials = append(trials, own)
+		trials = append(trials, d.withDeployBaseline(own, r.beforeDeploy))
 	}
 	objects := isFailed(own.stored) || guard.IsWarmingUp(own.stored)
-	for _, r := range others {
-		if t := d.trialOn(r, own); len(t.previous) > 0 || objects && r.route == own.stored.GetRoute() {
+	for _, other := range r.others {
+		if t := d.trialOn(other, own); len(t.previous) > 0 || objects && other.route == own.stored.GetRoute() {
 			trials = append(trials, t)
 		}
 	}
@@ -49,6 +49,21 @@ func (d deploy) chooseTrial(own trial, others []routeResponses) (trial, bool) {
 		weights[t.route] = t.weight()
 	}
 	return slices.MaxFunc(trials, func(a, b trial) int { return slices.Compare(weights[a.route], weights[b.route]) }), true
+}
+
+// withDeployBaseline compares the last server of a deploy with the responses from before that deploy, if its outgoing version
+// was failing. No other rollout is left to report that the site is down.
+func (d deploy) withDeployBaseline(own trial, beforeDeploy []response) trial {
+	isUnfinished := func(other *clusterpb.Service) bool {
+		return other.GetUpdate().GetState() != clusterpb.UpdateStatus_STATE_COMPLETED
+	}
+	if len(beforeDeploy) == 0 || own.overlapping || len(d.servers()) == 0 || slices.ContainsFunc(d.servers(), isUnfinished) {
+		return own
+	}
+	if tail := tailOf(own.previous); 2*len(without(tail, response.isServed)) >= len(tail) {
+		own.previous, own.inheritsErrors = beforeDeploy, true
+	}
+	return own
 }
 
 // weight ranks a trial: by its objection, and then by its number of requests. Without an objection, the service's own
@@ -114,6 +129,8 @@ func (d deploy) verdict(t trial) *clusterpb.TrafficVerdict {
 		v.WarmUpEndsAt = timestamppb.New(later(warmAt, v.GetRetryAt().AsTime()))
 	} else if t.route != "" {
 		v.OtherSuspects = d.otherSuspects()
+	} else {
+		v.OtherSuspects = d.upstreamSuspects(t)
 	}
 	return v
 }

@@ -43,7 +43,7 @@ func deployOf(st *state.State, svc *clusterpb.Service, now time.Time) deploy {
 	d.servers = sync.OnceValue(func() []*clusterpb.Service { return filter(d.changed, d.isServer) })
 	d.gaps = sync.OnceValue(func() (gaps []gap) {
 		for _, server := range d.servers() {
-			gaps = append(gaps, d.gapOf(server))
+			gaps = append(gaps, d.neighborGap(server))
 		}
 		return gaps
 	})
@@ -101,6 +101,19 @@ func (d deploy) otherSuspects() (names []string) {
 		isProven := rollout.IsOver(u.GetState()) && u.GetCompletedAt().AsTime().Before(firstStart)
 		runsNewVersion := len(u.GetProgress()) > 0 && !rollout.IsRollback(u.GetState())
 		if runsNewVersion && !isProven && (d.isServer(other) || image(other) != image(d.svc)) {
+			names = append(names, other.GetSpec().GetName())
+		}
+	}
+	return names
+}
+
+// upstreamSuspects returns the names of the servers whose new version may cause the errors on the service's
+// own routes. Either the errors began with their rollouts, or they have no route, have failed, and still run.
+func (d deploy) upstreamSuspects(t trial) (names []string) {
+	for _, other := range d.servers() {
+		u := other.GetUpdate()
+		hasFailed := rollout.HasFailed(u) && !rollout.IsRollback(u.GetState())
+		if t.inheritsErrors || hasFailed && routeName(other) == "" {
 			names = append(names, other.GetSpec().GetName())
 		}
 	}

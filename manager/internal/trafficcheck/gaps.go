@@ -80,13 +80,33 @@ func (d deploy) migration() (p period) {
 	return p
 }
 
-// hasMovedPort reports whether a new task listens on another port instead of one that its predecessor had open.
-func (d deploy) hasMovedPort() bool {
-	return slices.ContainsFunc(d.tasksOf(d.svc), func(t *clusterpb.Task) bool {
+// hasMovedPort reports whether a service's new task listens on another port instead of one that its predecessor had open.
+func (d deploy) hasMovedPort(svc *clusterpb.Service) bool {
+	return slices.ContainsFunc(d.tasksOf(svc), func(t *clusterpb.Task) bool {
 		open, inherited := listening.Open(t), listening.Inherited(t)
 		hasMoved := len(listening.Without(open, inherited)) > 0 && len(listening.Without(inherited, open)) > 0
-		return hasMoved && t.GetSpecVersion() == d.svc.GetSpecVersion()
+		return hasMoved && t.GetSpecVersion() == svc.GetSpecVersion()
 	})
+}
+
+// matchedAt returns since when only the new versions of the service and of the other changed servers run. Until then, a client
+// may use another version's port or paths. It is the zero time if no other server changes.
+func (d deploy) matchedAt() time.Time {
+	if len(d.servers()) == 0 {
+		return time.Time{}
+	}
+	return d.replacedAt(append(slices.Clip(d.servers()), d.svc))
+}
+
+// neighborGap is like gapOf, but also lasts while a service without a route listens on its former port in some slots.
+func (d deploy) neighborGap(svc *clusterpb.Service) gap {
+	g := d.gapOf(svc)
+	if g.isOpen || routeName(svc) != "" || !d.hasMovedPort(svc) {
+		return g
+	}
+	replacedAt := d.replacedAt([]*clusterpb.Service{svc})
+	g.end, g.isOpen = later(g.end, replacedAt), replacedAt.Equal(d.now)
+	return g
 }
 
 // replacedAt returns when the rollouts of some services stopped their last outgoing task, or now if one is left.

@@ -133,9 +133,14 @@ func strata(next, previous []response) (all []stratum) {
 
 // wasFailing reports whether the previous version's last responses failed at half the rate of the new version's, or more.
 func wasFailing(previous []response, next tally) bool {
-	sorted := slices.SortedFunc(slices.Values(previous), byAge)
-	tail := tallyOf(sorted[:min(tailLength, len(sorted))])
+	tail := tallyOf(tailOf(previous))
 	return tail.errors > 1 && 2*tail.rate() >= next.rate()
+}
+
+// tailOf returns the last responses.
+func tailOf(responses []response) []response {
+	sorted := slices.SortedFunc(slices.Values(responses), byAge)
+	return sorted[:min(tailLength, len(sorted))]
 }
 
 // isConfirmed reports whether the new version is also worse without the client that got the most errors.

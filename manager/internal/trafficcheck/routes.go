@@ -7,7 +7,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/task/guard"
+	"github.com/muster/muster/internal/task/pacing"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -19,6 +22,11 @@ type sharedPoller struct {
 	// idle has the poller while no rollout uses it.
 	idle     chan *poller
 	polledAt time.Time
+	// baseline has the responses from before begunAt, the first slot of the latest deploy that has used the poller. The
+	// services of one deploy have the same specVersion.
+	baseline    snapshot
+	begunAt     time.Time
+	specVersion uint64
 }
 
 func newSharedPoller(p *poller) *sharedPoller {
@@ -27,17 +35,35 @@ func newSharedPoller(p *poller) *sharedPoller {
 	return s
 }
 
-// use calls f with exclusive access to the poller and to polledAt.
+// use calls f with exclusive access to the poller and to the other fields.
 func (s *sharedPoller) use(f func(*poller)) {
 	p := <-s.idle
 	defer func() { s.idle <- p }()
 	f(p)
 }
 
-// responses returns the service's responses by spec version, with their ages at the given time.
-func (s *sharedPoller) responses(now time.Time) (byVersion map[uint64][]response) {
-	s.use(func(p *poller) { byVersion = p.responses(now) })
+// responses returns the service's responses by spec version, with their ages at the time of d. It updates the baseline.
+func (s *sharedPoller) responses(d deploy) (byVersion map[uint64][]response) {
+	s.use(func(p *poller) {
+		byVersion = p.responses(d.now)
+		if d.svc.GetSpecVersion() > s.specVersion {
+			s.baseline, s.begunAt, s.specVersion = snapshot{}, firstSlotStart(d.svc.GetUpdate()), d.svc.GetSpecVersion()
+		}
+		if d.svc.GetSpecVersion() == s.specVersion && !rollout.IsOver(d.svc.GetUpdate().GetState()) {
+			s.baseline.refresh(during(allVersions(byVersion), period{end: s.begunAt}, d.now), d.now)
+		}
+	})
 	return byVersion
+}
+
+// beforeDeploy returns the responses from before the deploy of a spec version, if another service's rollout has stored them.
+func (s *sharedPoller) beforeDeploy(specVersion uint64, now time.Time) (responses []response) {
+	s.use(func(*poller) {
+		if s.specVersion == specVersion {
+			responses = s.baseline.at(now)
+		}
+	})
+	return responses
 }
 
 // poll runs a round, unless another rollout has just run one.
@@ -64,6 +90,11 @@ func (s *snapshot) refresh(responses []response, now time.Time) []response {
 	if len(responses) >= len(s.responses) {
 		s.responses, s.takenAt = responses, now
 	}
+	return s.at(now)
+}
+
+// at returns the stored responses with their ages at the given time.
+func (s *snapshot) at(now time.Time) []response {
 	aged := slices.Clone(s.responses)
 	for i := range aged {
 		aged[i].age += now.Sub(s.takenAt)
@@ -118,7 +149,7 @@ func (w *stackWatch) responses(d deploy) (all []routeResponses) {
 		if w.records[routed.GetId()] == nil {
 			w.records[routed.GetId()] = new(routeRecord)
 		}
-		all = append(all, routeResponses{routeName(routed), p.responses(d.now), w.records[routed.GetId()]})
+		all = append(all, routeResponses{routeName(routed), p.responses(d), w.records[routed.GetId()]})
 	}
 	return all
 }
@@ -126,7 +157,7 @@ func (w *stackWatch) responses(d deploy) (all []routeResponses) {
 // trialOn returns the trial that compares a neighbor's responses since the first new task with those before the rollout.
 // own is the trial on the service's own routes.
 func (d deploy) trialOn(r routeResponses, own trial) trial {
-	all, now := slices.Concat(slices.Collect(maps.Values(r.byVersion))...), own.now
+	all, now := allVersions(r.byVersion), own.now
 	t, since := own, d.firstStart()
 	t.route, t.overlapping, t.next = r.route, false, nil
 	t.previous = r.record.before.refresh(baselineIn(all, d.svc.GetUpdate(), now), now)
@@ -138,8 +169,12 @@ func (d deploy) trialOn(r routeResponses, own trial) trial {
 	if since.IsZero() {
 		return t
 	}
-	if d.hasMovedPort() { // the outgoing versions of its clients use the former port
-		since = later(since, d.replacedAt(d.servers()))
+	matchedAt := d.matchedAt()
+	if d.hasMovedPort(d.svc) {
+		since = later(since, matchedAt)
+		if matchedAt.Equal(now) && guard.IsWarmingUp(t.stored) { // the errors came before the node had reported the new port
+			t.stored = nil
+		}
 	}
 	if m := d.migration(); !m.end.IsZero() {
 		migrated := r.record.migrated.refresh(during(all, period{m.end, d.firstStart()}, now), now)
@@ -149,7 +184,25 @@ func (d deploy) trialOn(r routeResponses, own trial) trial {
 		}
 	}
 	t.next = withoutNodeFaults(withoutBadVersions(r.byVersion, now.Sub(since)))
+	for i, one := range t.next { // the new version may have renamed its paths
+		t.next[i].rejected = one.rejected && now.Add(-one.age).After(matchedAt)
+	}
+	return t.undiluted(d.replacedAt([]*clusterpb.Service{d.svc}))
+}
+
+// undiluted drops the requests from before the last outgoing task stopped, if the later ones raise a doubt. The good responses
+// of the outgoing tasks could otherwise hide a version that fails every request.
+func (t trial) undiluted(replacedAt time.Time) trial {
+	recent := t
+	recent.next = within(t.next, t.now.Sub(replacedAt))
+	if len(recent.next) < len(t.next) && pacing.IsDoubtful(judge(recent.evidence)) {
+		return recent
+	}
 	return t
+}
+
+func allVersions(byVersion map[uint64][]response) []response {
+	return slices.Concat(slices.Collect(maps.Values(byVersion))...)
 }
 
 // baselineIn returns the responses from before a rollout's first slot. A resumed rollout has started its slots again, so it

@@ -126,6 +126,8 @@ type round struct {
 	own       map[uint64][]response
 	others    []routeResponses
 	usedPorts []uint32
+	// beforeDeploy are the responses on the service's own routes from before the first rollout of its deploy.
+	beforeDeploy []response
 }
 
 // size returns the number of responses.
@@ -157,6 +159,7 @@ func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Sign
 		if svc, _ = st.Service(serviceID); svc.GetSpecVersion() == measured {
 			now := time.Now()
 			r.own, r.others = p.responses(now), neighbors.responses(deployOf(st, svc, now))
+			r.beforeDeploy = c.sharedPollerOf(serviceID).beforeDeploy(measured, now)
 			c.record(ctx, svc, nextStatus(st, svc, r, now))
 		}
 		wait.Sleep(ctx, max(fastPoll, time.Duration(r.size())*timePerSample)-time.Since(start))
@@ -193,7 +196,7 @@ func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time)
 // only when they have doubled, and not after the update.
 func nextVerdict(st *state.State, svc *clusterpb.Service, r round, now time.Time) *clusterpb.TrafficVerdict {
 	u, d := svc.GetUpdate(), deployOf(st, svc, now)
-	t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r.others)
+	t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r)
 	switch {
 	case !hasEvidence:
 		return nil

@@ -26,6 +26,8 @@ type trial struct {
 	evidence
 	// route is set if the evidence is that of a neighbor's route, and names the route.
 	route string
+	// inheritsErrors is set if the baseline is from before the deploy, because the route has failed since.
+	inheritsErrors bool
 	// stored is the verdict in the rollout's status.
 	stored *clusterpb.TrafficVerdict
 	// newestStart is when the youngest new task began to serve.

@@ -69,7 +69,7 @@ func (p *planner) firstFailure() string {
 
 // complete marks the rollout as completed once all of its work is done and its bake time is over.
 func (p *planner) complete() {
-	if !p.isFinished() {
+	if !p.isFinished() || p.awaitsLastVerdict() {
 		return
 	}
 	if isEmpty := p.svc.GetSpec().GetReplicated() != nil && spec.Replicas(p.svc.GetSpec()) == 0; isEmpty && p.svc.GetPrerequisites() != nil {

@@ -38,6 +38,25 @@ func (p *planner) awaitsVerdict() bool {
 	return true
 }
 
+// awaitsLastVerdict reports whether the completion waits for more responses on a neighbor's route. These show the new version
+// alone only once its last task serves.
+func (p *planner) awaitsLastVerdict() bool {
+	v := p.status.GetTraffic()
+	if v.GetRoute() == "" || !pacing.IsDoubtful(v) || !guard.StopsForTraffic(p.svc) {
+		return false
+	}
+	var last time.Time
+	for _, e := range p.status.GetProgress() {
+		last = latest(last, e.GetRunningAt().AsTime())
+	}
+	end := last.Add(pacing.VerdictWait(v))
+	if !end.After(p.now) {
+		return false
+	}
+	p.wake(end)
+	return true
+}
+
 // awaitsWarmUp reports whether the traffic check may still end a warm-up. It never does if the route was removed.
 func (p *planner) awaitsWarmUp() bool {
 	end := p.status.GetTraffic().GetRetryAt().AsTime().Add(2 * guard.RetryPeriod)

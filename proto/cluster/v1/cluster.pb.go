@@ -100,6 +100,8 @@ type Cluster struct {
 	Backups *BackupSchedule `protobuf:"bytes,70,opt,name=backups,proto3" json:"backups,omitempty"`
 	// backup_retention is the record of the cluster's own backups. It outlasts the removal of the schedule.
 	BackupRetention *RetentionRecord `protobuf:"bytes,72,opt,name=backup_retention,json=backupRetention,proto3" json:"backup_retention,omitempty"`
+	// last_backup_recipients are the recipients of the removed backup schedule. It is empty while there is a schedule.
+	LastBackupRecipients []string `protobuf:"bytes,73,rep,name=last_backup_recipients,json=lastBackupRecipients,proto3" json:"last_backup_recipients,omitempty"`
 	// recovery is unset if the cluster has never been recovered.
 	Recovery *Recovery `protobuf:"bytes,71,opt,name=recovery,proto3" json:"recovery,omitempty"`
 	// spent_id_tokens prevents the replay of a removed user's ID token. If a user is removed while the token is still
@@ -232,6 +234,13 @@ func (x *Cluster) GetBackups() *BackupSchedule {
 func (x *Cluster) GetBackupRetention() *RetentionRecord {
 	if x != nil {
 		return x.BackupRetention
+	}
+	return nil
+}
+
+func (x *Cluster) GetLastBackupRecipients() []string {
+	if x != nil {
+		return x.LastBackupRecipients
 	}
 	return nil
 }
@@ -1501,7 +1510,7 @@ var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
 const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/cluster.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x15cluster/v1/oidc.proto\x1a\x16cluster/v1/route.proto\x1a\x15cluster/v1/user.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd1\a\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x15cluster/v1/oidc.proto\x1a\x16cluster/v1/route.proto\x1a\x15cluster/v1/user.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8d\b\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1c\n" +
@@ -1516,7 +1525,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\fcross_signed\x18\x15 \x03(\fB\x04\xe0\xf9\x18\x02R\vcrossSigned\x12$\n" +
 	"\x0edata_path_port\x18\a \x01(\rR\fdataPathPort\x12:\n" +
 	"\abackups\x18F \x01(\v2\x1a.cluster.v1.BackupScheduleB\x04\xe0\xf9\x18\x02R\abackups\x12L\n" +
-	"\x10backup_retention\x18H \x01(\v2\x1b.cluster.v1.RetentionRecordB\x04\xe0\xf9\x18\x06R\x0fbackupRetention\x126\n" +
+	"\x10backup_retention\x18H \x01(\v2\x1b.cluster.v1.RetentionRecordB\x04\xe0\xf9\x18\x06R\x0fbackupRetention\x12:\n" +
+	"\x16last_backup_recipients\x18I \x03(\tB\x04\xe0\xf9\x18\aR\x14lastBackupRecipients\x126\n" +
 	"\brecovery\x18G \x01(\v2\x14.cluster.v1.RecoveryB\x04\xe0\xf9\x18\x02R\brecovery\x12H\n" +
 	"\x0fspent_id_tokens\x18( \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x02R\rspentIdTokens\x12&\n" +
 	"\x0flast_node_index\x18\b \x01(\rR\rlastNodeIndex\x12<\n" +

@@ -205,7 +205,9 @@ type RepositoryBackup struct {
 	// former_key is true if the backup is in one of Repository.former.
 	FormerKey bool `protobuf:"varint,30,opt,name=former_key,json=formerKey,proto3" json:"former_key,omitempty"`
 	// marks has the latest mark of each topic, for the backup and for its series.
-	Marks         []*BackupMark `protobuf:"bytes,40,rep,name=marks,proto3" json:"marks,omitempty"`
+	Marks []*BackupMark `protobuf:"bytes,40,rep,name=marks,proto3" json:"marks,omitempty"`
+	// application is the value from BackUpVolumesRequest.
+	Application   map[string]string `protobuf:"bytes,70,rep,name=application,proto3" json:"application,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +364,13 @@ func (x *RepositoryBackup) GetFormerKey() bool {
 func (x *RepositoryBackup) GetMarks() []*BackupMark {
 	if x != nil {
 		return x.Marks
+	}
+	return nil
+}
+
+func (x *RepositoryBackup) GetApplication() map[string]string {
+	if x != nil {
+		return x.Application
 	}
 	return nil
 }
@@ -1650,14 +1659,17 @@ type BackUpVolumesRequest_Source struct {
 	Name       string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Repository *Repository            `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"`
 	// series is stored with the backup. It identifies the copy of the volume.
-	Series        string `protobuf:"bytes,3,opt,name=series,proto3" json:"series,omitempty"`
+	Series string `protobuf:"bytes,3,opt,name=series,proto3" json:"series,omitempty"`
+	// application is stored with the backup. It identifies the images, settings, secrets and configs that run on the
+	// data. See manager/internal/volume/application.
+	Application   map[string]string `protobuf:"bytes,70,rep,name=application,proto3" json:"application,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BackUpVolumesRequest_Source) Reset() {
 	*x = BackUpVolumesRequest_Source{}
-	mi := &file_node_v1_repository_proto_msgTypes[26]
+	mi := &file_node_v1_repository_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1669,7 +1681,7 @@ func (x *BackUpVolumesRequest_Source) String() string {
 func (*BackUpVolumesRequest_Source) ProtoMessage() {}
 
 func (x *BackUpVolumesRequest_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[26]
+	mi := &file_node_v1_repository_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,6 +1718,13 @@ func (x *BackUpVolumesRequest_Source) GetSeries() string {
 	return ""
 }
 
+func (x *BackUpVolumesRequest_Source) GetApplication() map[string]string {
+	if x != nil {
+		return x.Application
+	}
+	return nil
+}
+
 type RestoreVolumesRequest_Target struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// volume has the name to restore to, and specifies how the volume is created if the node does not have it.
@@ -1722,7 +1741,7 @@ type RestoreVolumesRequest_Target struct {
 
 func (x *RestoreVolumesRequest_Target) Reset() {
 	*x = RestoreVolumesRequest_Target{}
-	mi := &file_node_v1_repository_proto_msgTypes[27]
+	mi := &file_node_v1_repository_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1734,7 +1753,7 @@ func (x *RestoreVolumesRequest_Target) String() string {
 func (*RestoreVolumesRequest_Target) ProtoMessage() {}
 
 func (x *RestoreVolumesRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[27]
+	mi := &file_node_v1_repository_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1796,7 +1815,7 @@ type TestBackupResponse_Result struct {
 
 func (x *TestBackupResponse_Result) Reset() {
 	*x = TestBackupResponse_Result{}
-	mi := &file_node_v1_repository_proto_msgTypes[28]
+	mi := &file_node_v1_repository_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1827,7 @@ func (x *TestBackupResponse_Result) String() string {
 func (*TestBackupResponse_Result) ProtoMessage() {}
 
 func (x *TestBackupResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[28]
+	mi := &file_node_v1_repository_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +1872,7 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	" \x03(\v2\x1a.node.v1.Repository.FormerR\x06former\x1a=\n" +
 	"\x06Former\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
-	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xda\x04\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xe8\x05\n" +
 	"\x10RepositoryBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
@@ -1880,7 +1899,11 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x04name\x18\x16 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"former_key\x18\x1e \x01(\bR\tformerKey\x12)\n" +
-	"\x05marks\x18( \x03(\v2\x13.node.v1.BackupMarkR\x05marks\"\x8d\x02\n" +
+	"\x05marks\x18( \x03(\v2\x13.node.v1.BackupMarkR\x05marks\x12L\n" +
+	"\vapplication\x18F \x03(\v2*.node.v1.RepositoryBackup.ApplicationEntryR\vapplication\x1a>\n" +
+	"\x10ApplicationEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x02\n" +
 	"\n" +
 	"BackupMark\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.node.v1.BackupMark.KindR\x04kind\x12\x18\n" +
@@ -1903,18 +1926,22 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x10RepositoryResult\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x10\n" +
-	"\x03err\x18\x03 \x01(\tR\x03err\"\xa5\x02\n" +
+	"\x03err\x18\x03 \x01(\tR\x03err\"\xbf\x03\n" +
 	"\x14BackUpVolumesRequest\x12>\n" +
 	"\avolumes\x18\x01 \x03(\v2$.node.v1.BackUpVolumesRequest.SourceR\avolumes\x126\n" +
 	"\tmax_pause\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bmaxPause\x12\x16\n" +
 	"\x06manual\x18\x05 \x01(\bR\x06manual\x12\x12\n" +
-	"\x04name\x18\x06 \x01(\tR\x04name\x1ai\n" +
+	"\x04name\x18\x06 \x01(\tR\x04name\x1a\x82\x02\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x123\n" +
 	"\n" +
 	"repository\x18\x02 \x01(\v2\x13.node.v1.RepositoryR\n" +
 	"repository\x12\x16\n" +
-	"\x06series\x18\x03 \x01(\tR\x06series\"\xb4\x01\n" +
+	"\x06series\x18\x03 \x01(\tR\x06series\x12W\n" +
+	"\vapplication\x18F \x03(\v25.node.v1.BackUpVolumesRequest.Source.ApplicationEntryR\vapplication\x1a>\n" +
+	"\x10ApplicationEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb4\x01\n" +
 	"\x15BackUpVolumesResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1b.node.v1.RepositoryProgressR\bprogress\x121\n" +
 	"\x06result\x18\x02 \x01(\v2\x19.node.v1.RepositoryResultR\x06result\x12/\n" +
@@ -2024,7 +2051,7 @@ func file_node_v1_repository_proto_rawDescGZIP() []byte {
 
 var (
 	file_node_v1_repository_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_node_v1_repository_proto_msgTypes  = make([]protoimpl.MessageInfo, 29)
+	file_node_v1_repository_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
 	file_node_v1_repository_proto_goTypes   = []any{
 		BackupMark_Kind(0),                   // 0: node.v1.BackupMark.Kind
 		(*Repository)(nil),                   // 1: node.v1.Repository
@@ -2053,84 +2080,88 @@ var (
 		(*CheckRepositoryRequest)(nil),       // 24: node.v1.CheckRepositoryRequest
 		(*CheckRepositoryResponse)(nil),      // 25: node.v1.CheckRepositoryResponse
 		(*Repository_Former)(nil),            // 26: node.v1.Repository.Former
-		(*BackUpVolumesRequest_Source)(nil),  // 27: node.v1.BackUpVolumesRequest.Source
-		(*RestoreVolumesRequest_Target)(nil), // 28: node.v1.RestoreVolumesRequest.Target
-		(*TestBackupResponse_Result)(nil),    // 29: node.v1.TestBackupResponse.Result
-		(*v1.BackupSpec)(nil),                // 30: cluster.v1.BackupSpec
-		(*timestamppb.Timestamp)(nil),        // 31: google.protobuf.Timestamp
-		(*v1.VolumeSpec)(nil),                // 32: cluster.v1.VolumeSpec
-		v1.Consistency(0),                    // 33: cluster.v1.Consistency
-		(*durationpb.Duration)(nil),          // 34: google.protobuf.Duration
-		(*v1.NodeVolume)(nil),                // 35: cluster.v1.NodeVolume
-		(*v11.TaskAssignment)(nil),           // 36: dispatch.v1.TaskAssignment
-		(*v1.NodeImage)(nil),                 // 37: cluster.v1.NodeImage
-		(*v1.Volume)(nil),                    // 38: cluster.v1.Volume
+		nil,                                  // 27: node.v1.RepositoryBackup.ApplicationEntry
+		(*BackUpVolumesRequest_Source)(nil),  // 28: node.v1.BackUpVolumesRequest.Source
+		nil,                                  // 29: node.v1.BackUpVolumesRequest.Source.ApplicationEntry
+		(*RestoreVolumesRequest_Target)(nil), // 30: node.v1.RestoreVolumesRequest.Target
+		(*TestBackupResponse_Result)(nil),    // 31: node.v1.TestBackupResponse.Result
+		(*v1.BackupSpec)(nil),                // 32: cluster.v1.BackupSpec
+		(*timestamppb.Timestamp)(nil),        // 33: google.protobuf.Timestamp
+		(*v1.VolumeSpec)(nil),                // 34: cluster.v1.VolumeSpec
+		v1.Consistency(0),                    // 35: cluster.v1.Consistency
+		(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
+		(*v1.NodeVolume)(nil),                // 37: cluster.v1.NodeVolume
+		(*v11.TaskAssignment)(nil),           // 38: dispatch.v1.TaskAssignment
+		(*v1.NodeImage)(nil),                 // 39: cluster.v1.NodeImage
+		(*v1.Volume)(nil),                    // 40: cluster.v1.Volume
 	}
 )
 
 var file_node_v1_repository_proto_depIdxs = []int32{
-	30, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
+	32, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
 	26, // 1: node.v1.Repository.former:type_name -> node.v1.Repository.Former
-	31, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
-	32, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
-	33, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
+	33, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
+	34, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
+	35, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
 	3,  // 5: node.v1.RepositoryBackup.marks:type_name -> node.v1.BackupMark
-	0,  // 6: node.v1.BackupMark.kind:type_name -> node.v1.BackupMark.Kind
-	31, // 7: node.v1.BackupMark.at:type_name -> google.protobuf.Timestamp
-	2,  // 8: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
-	27, // 9: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
-	34, // 10: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
-	4,  // 11: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	5,  // 12: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
-	34, // 13: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
-	28, // 14: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
-	4,  // 15: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	35, // 16: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
-	36, // 17: node.v1.TestBackupRequest.assignment:type_name -> dispatch.v1.TaskAssignment
-	28, // 18: node.v1.TestBackupRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
-	29, // 19: node.v1.TestBackupResponse.result:type_name -> node.v1.TestBackupResponse.Result
-	1,  // 20: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
-	37, // 21: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
-	4,  // 22: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	5,  // 23: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
-	1,  // 24: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
-	37, // 25: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
-	4,  // 26: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	5,  // 27: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
-	1,  // 28: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
-	2,  // 29: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
-	1,  // 30: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 31: node.v1.MarkRepositoryRequest.repository:type_name -> node.v1.Repository
-	3,  // 32: node.v1.MarkRepositoryRequest.marks:type_name -> node.v1.BackupMark
-	1,  // 33: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 34: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
-	38, // 35: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
-	1,  // 36: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
-	6,  // 37: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
-	8,  // 38: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
-	10, // 39: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
-	12, // 40: node.v1.RepositoryService.TestBackup:input_type -> node.v1.TestBackupRequest
-	14, // 41: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
-	16, // 42: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
-	18, // 43: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
-	20, // 44: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
-	22, // 45: node.v1.RepositoryService.MarkRepository:input_type -> node.v1.MarkRepositoryRequest
-	24, // 46: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
-	7,  // 47: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
-	9,  // 48: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
-	11, // 49: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
-	13, // 50: node.v1.RepositoryService.TestBackup:output_type -> node.v1.TestBackupResponse
-	15, // 51: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
-	17, // 52: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
-	19, // 53: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
-	21, // 54: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
-	23, // 55: node.v1.RepositoryService.MarkRepository:output_type -> node.v1.MarkRepositoryResponse
-	25, // 56: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
-	47, // [47:57] is the sub-list for method output_type
-	37, // [37:47] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	27, // 6: node.v1.RepositoryBackup.application:type_name -> node.v1.RepositoryBackup.ApplicationEntry
+	0,  // 7: node.v1.BackupMark.kind:type_name -> node.v1.BackupMark.Kind
+	33, // 8: node.v1.BackupMark.at:type_name -> google.protobuf.Timestamp
+	2,  // 9: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
+	28, // 10: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
+	36, // 11: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
+	4,  // 12: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	5,  // 13: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
+	36, // 14: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
+	30, // 15: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	4,  // 16: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	37, // 17: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
+	38, // 18: node.v1.TestBackupRequest.assignment:type_name -> dispatch.v1.TaskAssignment
+	30, // 19: node.v1.TestBackupRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	31, // 20: node.v1.TestBackupResponse.result:type_name -> node.v1.TestBackupResponse.Result
+	1,  // 21: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
+	39, // 22: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
+	4,  // 23: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	5,  // 24: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
+	1,  // 25: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
+	39, // 26: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
+	4,  // 27: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	5,  // 28: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
+	1,  // 29: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
+	2,  // 30: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
+	1,  // 31: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 32: node.v1.MarkRepositoryRequest.repository:type_name -> node.v1.Repository
+	3,  // 33: node.v1.MarkRepositoryRequest.marks:type_name -> node.v1.BackupMark
+	1,  // 34: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 35: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
+	29, // 36: node.v1.BackUpVolumesRequest.Source.application:type_name -> node.v1.BackUpVolumesRequest.Source.ApplicationEntry
+	40, // 37: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
+	1,  // 38: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
+	6,  // 39: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
+	8,  // 40: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
+	10, // 41: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
+	12, // 42: node.v1.RepositoryService.TestBackup:input_type -> node.v1.TestBackupRequest
+	14, // 43: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
+	16, // 44: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
+	18, // 45: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
+	20, // 46: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
+	22, // 47: node.v1.RepositoryService.MarkRepository:input_type -> node.v1.MarkRepositoryRequest
+	24, // 48: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
+	7,  // 49: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
+	9,  // 50: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
+	11, // 51: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
+	13, // 52: node.v1.RepositoryService.TestBackup:output_type -> node.v1.TestBackupResponse
+	15, // 53: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
+	17, // 54: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
+	19, // 55: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
+	21, // 56: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
+	23, // 57: node.v1.RepositoryService.MarkRepository:output_type -> node.v1.MarkRepositoryResponse
+	25, // 58: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
+	49, // [49:59] is the sub-list for method output_type
+	39, // [39:49] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_repository_proto_init() }
@@ -2144,7 +2175,7 @@ func file_node_v1_repository_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_repository_proto_rawDesc), len(file_node_v1_repository_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

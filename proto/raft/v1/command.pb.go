@@ -2342,9 +2342,11 @@ type PutBackupSpec struct {
 	// backup_key, if set, replaces ClusterSecrets.backup_key. No state has the new key with the old recipients.
 	BackupKey []byte `protobuf:"bytes,10,opt,name=backup_key,json=backupKey,proto3" json:"backup_key,omitempty"`
 	// retention, if set, replaces Cluster.backup_retention.
-	Retention     *v12.RetentionRecord `protobuf:"bytes,20,opt,name=retention,proto3" json:"retention,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Retention *v12.RetentionRecord `protobuf:"bytes,20,opt,name=retention,proto3" json:"retention,omitempty"`
+	// last_recipients replaces Cluster.last_backup_recipients.
+	LastRecipients []string `protobuf:"bytes,30,rep,name=last_recipients,json=lastRecipients,proto3" json:"last_recipients,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PutBackupSpec) Reset() {
@@ -2394,6 +2396,13 @@ func (x *PutBackupSpec) GetBackupKey() []byte {
 func (x *PutBackupSpec) GetRetention() *v12.RetentionRecord {
 	if x != nil {
 		return x.Retention
+	}
+	return nil
+}
+
+func (x *PutBackupSpec) GetLastRecipients() []string {
+	if x != nil {
+		return x.LastRecipients
 	}
 	return nil
 }
@@ -6070,13 +6079,14 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\" \n" +
 	"\n" +
 	"DeleteUser\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xa4\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xd3\x01\n" +
 	"\rPutBackupSpec\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12&\n" +
 	"\n" +
 	"backup_key\x18\n" +
 	" \x01(\fB\a\xe0\xf9\x18\x05\x80\x01\x01R\tbackupKey\x12?\n" +
-	"\tretention\x18\x14 \x01(\v2\x1b.cluster.v1.RetentionRecordB\x04\xe0\xf9\x18\x06R\tretention\"\x95\x01\n" +
+	"\tretention\x18\x14 \x01(\v2\x1b.cluster.v1.RetentionRecordB\x04\xe0\xf9\x18\x06R\tretention\x12-\n" +
+	"\x0flast_recipients\x18\x1e \x03(\tB\x04\xe0\xf9\x18\aR\x0elastRecipients\"\x95\x01\n" +
 	"\fRecordBackup\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x123\n" +
 	"\aattempt\x18\x02 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\x126\n" +

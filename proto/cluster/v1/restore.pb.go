@@ -129,7 +129,9 @@ type VolumeRestore struct {
 	// awaits_lease is true if STOPPING revokes the lease of the volume's node, and waits for it while that node is down.
 	AwaitsLease bool `protobuf:"varint,40,opt,name=awaits_lease,json=awaitsLease,proto3" json:"awaits_lease,omitempty"`
 	// mismatch describes how the volume's services differ from those that ran on the backup, as of its selection.
-	Mismatch      string `protobuf:"bytes,70,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
+	Mismatch string `protobuf:"bytes,70,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
+	// if_lost is true if the restore is canceled when the volume's data returns before INSTALLING.
+	IfLost        bool `protobuf:"varint,75,opt,name=if_lost,json=ifLost,proto3" json:"if_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -283,12 +285,19 @@ func (x *VolumeRestore) GetMismatch() string {
 	return ""
 }
 
+func (x *VolumeRestore) GetIfLost() bool {
+	if x != nil {
+		return x.IfLost
+	}
+	return false
+}
+
 var File_cluster_v1_restore_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_restore_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/restore.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd0\x05\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xef\x05\n" +
 	"\rVolumeRestore\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x125\n" +
 	"\x05phase\x18\x02 \x01(\x0e2\x1f.cluster.v1.VolumeRestore.PhaseR\x05phase\x12\x16\n" +
@@ -310,7 +319,8 @@ const file_cluster_v1_restore_proto_rawDesc = "" +
 	"disk_bytes\x18\x0e \x01(\x03R\tdiskBytes\x12\x1a\n" +
 	"\bobstacle\x18\x0f \x01(\tR\bobstacle\x12'\n" +
 	"\fawaits_lease\x18( \x01(\bB\x04\xe0\xf9\x18\x06R\vawaitsLease\x12 \n" +
-	"\bmismatch\x18F \x01(\tB\x04\xe0\xf9\x18\aR\bmismatch\"\xa8\x01\n" +
+	"\bmismatch\x18F \x01(\tB\x04\xe0\xf9\x18\aR\bmismatch\x12\x1d\n" +
+	"\aif_lost\x18K \x01(\bB\x04\xe0\xf9\x18\aR\x06ifLost\"\xa8\x01\n" +
 	"\x05Phase\x12\x15\n" +
 	"\x11PHASE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rPHASE_PENDING\x10\x01\x12\x15\n" +

@@ -174,7 +174,9 @@ type StartFailoverRequest struct {
 	// force is as in PlanFailoverRequest.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	// host_off asserts that the host of the volume's old writers is powered off, so that their lease does not matter.
-	HostOff       bool `protobuf:"varint,12,opt,name=host_off,json=hostOff,proto3" json:"host_off,omitempty"`
+	HostOff bool `protobuf:"varint,12,opt,name=host_off,json=hostOff,proto3" json:"host_off,omitempty"`
+	// if_lost rejects the request unless one of the volumes is lost.
+	IfLost        bool `protobuf:"varint,75,opt,name=if_lost,json=ifLost,proto3" json:"if_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +228,13 @@ func (x *StartFailoverRequest) GetForce() bool {
 func (x *StartFailoverRequest) GetHostOff() bool {
 	if x != nil {
 		return x.HostOff
+	}
+	return false
+}
+
+func (x *StartFailoverRequest) GetIfLost() bool {
+	if x != nil {
+		return x.IfLost
 	}
 	return false
 }
@@ -397,11 +406,12 @@ const file_control_v1_failover_proto_rawDesc = "" +
 	"\vcaptured_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"capturedAt\x12+\n" +
 	"\x03age\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x1a\n" +
-	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"c\n" +
+	"\bwarnings\x18\x05 \x03(\tR\bwarnings\"|\n" +
 	"\x14StartFailoverRequest\x12\x1a\n" +
 	"\x05names\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05names\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x19\n" +
-	"\bhost_off\x18\f \x01(\bR\ahostOff\"0\n" +
+	"\bhost_off\x18\f \x01(\bR\ahostOff\x12\x17\n" +
+	"\aif_lost\x18K \x01(\bR\x06ifLost\"0\n" +
 	"\x15StartFailoverResponse\x12\x17\n" +
 	"\amove_id\x18\x01 \x01(\tR\x06moveId\"c\n" +
 	"\x17RemoveVolumeCopyRequest\x12\x18\n" +

@@ -40,7 +40,9 @@ type StartRestoreRequest struct {
 	// dry_run returns the response and changes nothing.
 	DryRun bool `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// host_off asserts that the host of the volume's old writers is powered off, so that their lease does not matter.
-	HostOff       bool `protobuf:"varint,12,opt,name=host_off,json=hostOff,proto3" json:"host_off,omitempty"`
+	HostOff bool `protobuf:"varint,12,opt,name=host_off,json=hostOff,proto3" json:"host_off,omitempty"`
+	// if_lost rejects the request unless the volumes are lost, and cancels the restore if their data returns.
+	IfLost        bool `protobuf:"varint,75,opt,name=if_lost,json=ifLost,proto3" json:"if_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -120,6 +122,13 @@ func (x *StartRestoreRequest) GetDryRun() bool {
 func (x *StartRestoreRequest) GetHostOff() bool {
 	if x != nil {
 		return x.HostOff
+	}
+	return false
+}
+
+func (x *StartRestoreRequest) GetIfLost() bool {
+	if x != nil {
+		return x.IfLost
 	}
 	return false
 }
@@ -494,7 +503,7 @@ var File_control_v1_restore_proto protoreflect.FileDescriptor
 const file_control_v1_restore_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/restore.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/restore.proto\"\xc0\x01\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/restore.proto\"\xd9\x01\n" +
 	"\x13StartRestoreRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x16\n" +
 	"\x06backup\x18\x02 \x01(\tR\x06backup\x12\x19\n" +
@@ -502,7 +511,8 @@ const file_control_v1_restore_proto_rawDesc = "" +
 	"\x04node\x18\x04 \x01(\tR\x04node\x12\x14\n" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x19\n" +
-	"\bhost_off\x18\f \x01(\bR\ahostOff\"\xeb\x01\n" +
+	"\bhost_off\x18\f \x01(\bR\ahostOff\x12\x17\n" +
+	"\aif_lost\x18K \x01(\bR\x06ifLost\"\xeb\x01\n" +
 	"\x14StartRestoreResponse\x121\n" +
 	"\avolumes\x18\x01 \x03(\v2\x17.control.v1.RestoreViewR\avolumes\x12\x16\n" +
 	"\x06losses\x18\x02 \x03(\tR\x06losses\x12J\n" +

@@ -350,7 +350,13 @@ type ListVolumeSnapshotsResponse struct {
 	// snapshots are ordered by volume, oldest first.
 	Snapshots []*VolumeSnapshot `protobuf:"bytes,1,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
 	// unreachable are the hostnames of the nodes whose snapshots are missing from the list.
-	Unreachable   []string `protobuf:"bytes,2,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	Unreachable []string `protobuf:"bytes,2,rep,name=unreachable,proto3" json:"unreachable,omitempty"`
+	// replaced are the snapshots with the data that restores have replaced, in the same order. They expire after a day. They
+	// are a separate list, so that no caller selects one as a volume's newest snapshot.
+	Replaced []*VolumeSnapshot `protobuf:"bytes,3,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	// spare_bytes is the space that a node can fill before it deletes replaced data early. It may be negative. The key is
+	// the node's ID, or empty in a node's own response. The map is set only if the request names a volume.
+	SpareBytes    map[string]int64 `protobuf:"bytes,4,rep,name=spare_bytes,json=spareBytes,proto3" json:"spare_bytes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -395,6 +401,20 @@ func (x *ListVolumeSnapshotsResponse) GetSnapshots() []*VolumeSnapshot {
 func (x *ListVolumeSnapshotsResponse) GetUnreachable() []string {
 	if x != nil {
 		return x.Unreachable
+	}
+	return nil
+}
+
+func (x *ListVolumeSnapshotsResponse) GetReplaced() []*VolumeSnapshot {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+func (x *ListVolumeSnapshotsResponse) GetSpareBytes() map[string]int64 {
+	if x != nil {
+		return x.SpareBytes
 	}
 	return nil
 }
@@ -652,10 +672,16 @@ const file_node_v1_snapshot_proto_rawDesc = "" +
 	"\tsnapshots\x18\x01 \x03(\v2\x17.node.v1.VolumeSnapshotR\tsnapshots\"D\n" +
 	"\x1aListVolumeSnapshotsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\"v\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\xc1\x02\n" +
 	"\x1bListVolumeSnapshotsResponse\x125\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x17.node.v1.VolumeSnapshotR\tsnapshots\x12 \n" +
-	"\vunreachable\x18\x02 \x03(\tR\vunreachable\"\x89\x01\n" +
+	"\vunreachable\x18\x02 \x03(\tR\vunreachable\x123\n" +
+	"\breplaced\x18\x03 \x03(\v2\x17.node.v1.VolumeSnapshotR\breplaced\x12U\n" +
+	"\vspare_bytes\x18\x04 \x03(\v24.node.v1.ListVolumeSnapshotsResponse.SpareBytesEntryR\n" +
+	"spareBytes\x1a=\n" +
+	"\x0fSpareBytesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\x89\x01\n" +
 	"\x1bRemoveVolumeSnapshotRequest\x12\x1e\n" +
 	"\avolumes\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\avolumes\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12 \n" +
@@ -685,7 +711,7 @@ func file_node_v1_snapshot_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_node_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+	file_node_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 	file_node_v1_snapshot_proto_goTypes  = []any{
 		(*VolumeSnapshot)(nil),                // 0: node.v1.VolumeSnapshot
 		(*CreateVolumeSnapshotRequest)(nil),   // 1: node.v1.CreateVolumeSnapshotRequest
@@ -696,24 +722,27 @@ var (
 		(*RemoveVolumeSnapshotResponse)(nil),  // 6: node.v1.RemoveVolumeSnapshotResponse
 		(*RestoreVolumeSnapshotRequest)(nil),  // 7: node.v1.RestoreVolumeSnapshotRequest
 		(*RestoreVolumeSnapshotResponse)(nil), // 8: node.v1.RestoreVolumeSnapshotResponse
-		(*timestamppb.Timestamp)(nil),         // 9: google.protobuf.Timestamp
-		(*durationpb.Duration)(nil),           // 10: google.protobuf.Duration
-		v1.Consistency(0),                     // 11: cluster.v1.Consistency
+		nil,                                   // 9: node.v1.ListVolumeSnapshotsResponse.SpareBytesEntry
+		(*timestamppb.Timestamp)(nil),         // 10: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),           // 11: google.protobuf.Duration
+		v1.Consistency(0),                     // 12: cluster.v1.Consistency
 	}
 )
 
 var file_node_v1_snapshot_proto_depIdxs = []int32{
-	9,  // 0: node.v1.VolumeSnapshot.created_at:type_name -> google.protobuf.Timestamp
-	10, // 1: node.v1.VolumeSnapshot.pause:type_name -> google.protobuf.Duration
-	11, // 2: node.v1.VolumeSnapshot.consistency:type_name -> cluster.v1.Consistency
-	10, // 3: node.v1.CreateVolumeSnapshotRequest.max_pause:type_name -> google.protobuf.Duration
+	10, // 0: node.v1.VolumeSnapshot.created_at:type_name -> google.protobuf.Timestamp
+	11, // 1: node.v1.VolumeSnapshot.pause:type_name -> google.protobuf.Duration
+	12, // 2: node.v1.VolumeSnapshot.consistency:type_name -> cluster.v1.Consistency
+	11, // 3: node.v1.CreateVolumeSnapshotRequest.max_pause:type_name -> google.protobuf.Duration
 	0,  // 4: node.v1.CreateVolumeSnapshotResponse.snapshots:type_name -> node.v1.VolumeSnapshot
 	0,  // 5: node.v1.ListVolumeSnapshotsResponse.snapshots:type_name -> node.v1.VolumeSnapshot
-	6,  // [6:6] is the sub-list for method output_type
-	6,  // [6:6] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	0,  // 6: node.v1.ListVolumeSnapshotsResponse.replaced:type_name -> node.v1.VolumeSnapshot
+	9,  // 7: node.v1.ListVolumeSnapshotsResponse.spare_bytes:type_name -> node.v1.ListVolumeSnapshotsResponse.SpareBytesEntry
+	8,  // [8:8] is the sub-list for method output_type
+	8,  // [8:8] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_snapshot_proto_init() }
@@ -727,7 +756,7 @@ func file_node_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_snapshot_proto_rawDesc), len(file_node_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -104,7 +104,8 @@ type VolumeRestore struct {
 	Source string `protobuf:"bytes,3,opt,name=source,proto3" json:"source,omitempty"`
 	// node_id is the node that gets the data. In PENDING, it is the node of the last attempt, if any.
 	NodeId string `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// backup_id and captured_at identify the backup. An automatic restore sets them in DOWNLOADING.
+	// backup_id and captured_at identify the backup. An automatic restore sets them in DOWNLOADING. In PENDING, a time
+	// without an ID is that of a doubtful backup, and the restore waits until a user's request replaces it.
 	BackupId   string                 `protobuf:"bytes,5,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	CapturedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=captured_at,json=capturedAt,proto3" json:"captured_at,omitempty"`
 	// live is true if tasks may use the volume's current data until STOPPING.

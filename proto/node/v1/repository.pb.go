@@ -41,6 +41,8 @@ const (
 	BackupMark_KIND_ACCEPTED BackupMark_Kind = 4
 	// SUPERSEDED: the backup is the last of a copy that a failover has superseded.
 	BackupMark_KIND_SUPERSEDED BackupMark_Kind = 5
+	// RESTORED: a restore has created the series' copy, so it may be smaller than its predecessor.
+	BackupMark_KIND_RESTORED BackupMark_Kind = 6
 )
 
 // Enum value maps for BackupMark_Kind.
@@ -52,6 +54,7 @@ var (
 		3: "KIND_HELD",
 		4: "KIND_ACCEPTED",
 		5: "KIND_SUPERSEDED",
+		6: "KIND_RESTORED",
 	}
 	BackupMark_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -60,6 +63,7 @@ var (
 		"KIND_HELD":        3,
 		"KIND_ACCEPTED":    4,
 		"KIND_SUPERSEDED":  5,
+		"KIND_RESTORED":    6,
 	}
 )
 
@@ -1903,20 +1907,21 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\vapplication\x18F \x03(\v2*.node.v1.RepositoryBackup.ApplicationEntryR\vapplication\x1a>\n" +
 	"\x10ApplicationEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8d\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x02\n" +
 	"\n" +
 	"BackupMark\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.node.v1.BackupMark.KindR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12*\n" +
-	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"u\n" +
+	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x88\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vKIND_PASSED\x10\x01\x12\x0f\n" +
 	"\vKIND_FAILED\x10\x02\x12\r\n" +
 	"\tKIND_HELD\x10\x03\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x04\x12\x13\n" +
-	"\x0fKIND_SUPERSEDED\x10\x05\"h\n" +
+	"\x0fKIND_SUPERSEDED\x10\x05\x12\x11\n" +
+	"\rKIND_RESTORED\x10\x06\"h\n" +
 	"\x12RepositoryProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +

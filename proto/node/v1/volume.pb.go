@@ -217,7 +217,9 @@ func (x *GetLastWriteRequest) GetName() string {
 type GetLastWriteResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// at is unset if the volume has no files. Times in the future are ignored.
-	At            *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	At *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=at,proto3" json:"at,omitempty"`
+	// empty is true if the volume has no regular file. A node of an earlier release does not set it.
+	Empty         bool `protobuf:"varint,2,opt,name=empty,proto3" json:"empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -257,6 +259,13 @@ func (x *GetLastWriteResponse) GetAt() *timestamppb.Timestamp {
 		return x.At
 	}
 	return nil
+}
+
+func (x *GetLastWriteResponse) GetEmpty() bool {
+	if x != nil {
+		return x.Empty
+	}
+	return false
 }
 
 type ExportVolumeRequest struct {
@@ -616,9 +625,10 @@ const file_node_v1_volume_proto_rawDesc = "" +
 	"\bsnapshot\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\bsnapshot\"\x1c\n" +
 	"\x1aHoldVolumeSnapshotResponse\"/\n" +
 	"\x13GetLastWriteRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"B\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"X\n" +
 	"\x14GetLastWriteResponse\x12*\n" +
-	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\xbc\x01\n" +
+	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
+	"\x05empty\x18\x02 \x01(\bR\x05empty\"\xbc\x01\n" +
 	"\x13ExportVolumeRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\bR\x04live\x12\x1a\n" +

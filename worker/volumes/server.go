@@ -207,11 +207,14 @@ func (s Server) GetLastWrite(ctx context.Context, r *nodepb.GetLastWriteRequest)
 	if err := cmp.Or(policy.ValidateVolumes([]string{r.GetName()}), s.check(r.GetName(), true)); err != nil {
 		return nil, err
 	}
-	resp, root := new(nodepb.GetLastWriteResponse), s.Store.named(r.GetName()).data()
+	resp, root := &nodepb.GetLastWriteResponse{Empty: true}, s.Store.named(r.GetName()).data()
 	err := filepath.Walk(root, func(path string, info fs.FileInfo, _ error) error {
 		counts := info != nil && path != root && !info.ModTime().After(time.Now())
 		if counts && info.ModTime().After(resp.GetAt().AsTime()) {
 			resp.At = timestamppb.New(info.ModTime())
+		}
+		if info != nil && info.Mode().IsRegular() {
+			resp.Empty = false
 		}
 		return ctx.Err()
 	})

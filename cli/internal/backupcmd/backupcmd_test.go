@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/held"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
+	"github.com/muster/muster/internal/volume/rank"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -37,23 +38,24 @@ func TestStartsAlone(t *testing.T) {
 
 func TestDoubtfulCopiesNeedTheirName(t *testing.T) {
 	later, group := &timestamppb.Timestamp{Seconds: 1}, []string{"data", "wal"}
-	all := listCopies(&controlpb.VolumeView{Standby: &controlpb.StandbyView{Round: &clusterpb.StandbyRound{CapturedAt: later}, Obstacle: "no image"}},
-		[]*backuppb.VolumeBackup{
-			{Backup: &nodepb.RepositoryBackup{Id: "good"}},
-			{Backup: &nodepb.RepositoryBackup{Id: "former", At: later}, Former: true},
-			{Backup: &nodepb.RepositoryBackup{Id: "failed", At: later, Group: group}, TestFailedAt: later},
-		}, []*nodepb.VolumeSnapshot{
-			{Id: "move", Name: held.SupersededName("move"), CreatedAt: later, Group: group},
-			{Id: "torn", CreatedAt: later, Group: group, Consistency: snapshothook.Unprepared},
-			{Id: "partial", CreatedAt: later, Group: group[:1]},
-		})
+	v := &controlpb.VolumeView{Standby: &controlpb.StandbyView{Round: &clusterpb.StandbyRound{CapturedAt: later}, Obstacle: "no image"}}
+	in := rank.Input{Name: "data", View: v, Repositories: map[string]rank.Repository{"data": repositoryOf(v, []*backuppb.VolumeBackup{
+		{Backup: &nodepb.RepositoryBackup{Id: "good", Group: group}},
+		{Backup: &nodepb.RepositoryBackup{Id: "former", Series: "old", At: later}, Former: true},
+		{Backup: &nodepb.RepositoryBackup{Id: "failed", Series: "old", At: later}, Former: true, TestFailedAt: later},
+	})}, Snapshots: []*nodepb.VolumeSnapshot{
+		{Id: "move", Name: held.SupersededName("move"), CreatedAt: later, Group: group},
+		{Id: "torn", CreatedAt: later, Group: group, Consistency: snapshothook.Unprepared},
+		{Id: "partial", CreatedAt: later, Group: group[:1]},
+	}}
 	for ref, want := range map[string]string{"": "good", "fa": "failed", "torn": "torn", "standby": "standby", "f": "", "other": ""} {
-		if got, err := choose(all, ref, false); got.label != want || (err == nil) != (want != "") {
-			t.Errorf("%q: got %q, %v; want %q", ref, got.label, err, want)
+		if got, err := choose(rank.Copies(in), ref); got.Label != want || (err == nil) != (want != "") {
+			t.Errorf("%q: got %q, %v; want %q", ref, got.Label, err, want)
 		}
 	}
-	if got, err := choose(all, "", true); err == nil {
-		t.Errorf("a lost volume's blocked standby is given up for %q", got.label)
+	v.Holders = []*controlpb.VolumeHolder{{Down: true, Volume: &clusterpb.NodeVolume{}}}
+	if got, err := choose(rank.Copies(in), ""); err == nil {
+		t.Errorf("a lost volume's blocked standby is given up for %q", got.Label)
 	}
 }
 
@@ -69,8 +71,8 @@ func TestServiceWithoutNetworkStartsAlone(t *testing.T) {
 func TestSnapshotOfSplitVolumeNeedsItsName(t *testing.T) {
 	data := &clusterpb.NodeVolume{}
 	v := &controlpb.VolumeView{Holders: []*controlpb.VolumeHolder{{NodeId: "a", Volume: data}, {NodeId: "b", Volume: data}}}
-	if got, err := choose(listCopies(v, nil, []*nodepb.VolumeSnapshot{{Id: "s", NodeId: "a"}}), "", false); err == nil {
-		t.Errorf("chose %q", got.label)
+	if got, err := choose(rank.Copies(rank.Input{View: v, Snapshots: []*nodepb.VolumeSnapshot{{Id: "s", NodeId: "a"}}}), ""); err == nil {
+		t.Errorf("chose %q", got.Label)
 	}
 }
 
@@ -79,7 +81,7 @@ func TestOptionsHint(t *testing.T) {
 		`node "w1" has a lease: add --host-off`:             ` (for that option, use "muster volume failover")`,
 		`run "muster node update --availability active w2"`: "",
 	} {
-		if got := (step{dataCopy: dataCopy{kind: kindStandby}}).optionsHint(message); got != want {
+		if got := (step{Copy: rank.Copy{Kind: rank.Standby}}).optionsHint(message); got != want {
 			t.Errorf("%s: got %q", message, got)
 		}
 	}

@@ -1,7 +1,7 @@
 package backupcmd
 
 import (
-	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,121 +12,108 @@ import (
 	"github.com/muster/muster/cli/internal/backupprogress"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
-	"github.com/muster/muster/internal/volume/held"
-	"github.com/muster/muster/internal/volume/policy/snapshothook"
+	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/internal/volume/mark"
+	"github.com/muster/muster/internal/volume/rank"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
-	"github.com/muster/muster/proto/volume"
 )
 
-const kindBackup, kindSnapshot, kindStandby = "backup", "snapshot", "standby"
-
-// dataCopy is a copy from which a volume can be restored.
-type dataCopy struct {
-	kind, id, label, nodeID string
-	at                      time.Time
-	// doubt is the reason why the copy is used only if the user names it, and proof a reason to trust it.
-	doubt, proof string
-	group        []string
-}
-
-// currentHolders returns the nodes that have a volume's current data.
-func currentHolders(v *controlpb.VolumeView) []*controlpb.VolumeHolder {
-	return slices.DeleteFunc(slices.Clone(v.GetHolders()), func(h *controlpb.VolumeHolder) bool {
-		return !volume.HasData(h.GetVolume()) || volume.Superseded(v.GetVolume(), h.GetNodeId())
-	})
-}
-
-// isLost reports whether a volume's current data is only on nodes that are down or gone.
-func isLost(v *controlpb.VolumeView) bool {
-	hasData := len(currentHolders(v)) > 0 || len(volume.Missing(v.GetVolume())) > 0
-	return hasData && !slices.ContainsFunc(currentHolders(v), func(h *controlpb.VolumeHolder) bool { return !h.GetDown() })
-}
-
-func standbyDoubt(s *controlpb.StandbyView) string {
-	if s.GetObstacle() == "" && s.GetRound().GetConsistency() != snapshothook.Frozen {
-		return "may be torn"
-	}
-	return s.GetObstacle()
-}
-
-// listCopies returns a volume's copies, newest first. v is nil for a removed volume.
-func listCopies(v *controlpb.VolumeView, backups []*backuppb.VolumeBackup, snapshots []*nodepb.VolumeSnapshot) (all []dataCopy) {
-	var group []string
+// repositoryOf converts the leader's list of backups. v is nil for a removed volume.
+func repositoryOf(v *controlpb.VolumeView, backups []*backuppb.VolumeBackup) rank.Repository {
+	r := rank.Repository{AllowShrink: v.GetProtection().GetAllowShrink(), CreatedAt: make(map[string]time.Time)}
+	var current []*nodepb.RepositoryBackup
 	for _, listed := range backups {
 		b := listed.GetBackup()
-		group = b.GetGroup()
-		c := dataCopy{kind: kindBackup, id: b.GetId(), label: cmp.Or(b.GetName(), backupprogress.ShortID(b)), at: b.GetAt().AsTime()}
+		if mark.Find(b, mark.Failed) == nil && listed.GetTestFailedAt() != nil { // the leaders of early releases have no marks
+			b.Marks = append(b.Marks, &nodepb.BackupMark{Kind: mark.Failed, At: listed.GetTestFailedAt()})
+		}
+		if mark.Find(b, mark.Passed, mark.Held) == nil && listed.GetTestPassedAt() != nil {
+			b.Marks = append(b.Marks, &nodepb.BackupMark{Kind: mark.Passed, At: listed.GetTestPassedAt()})
+		}
 		switch {
-		case listed.GetTestFailedAt() != nil:
-			c.doubt = "failed its test"
-		case slices.Contains(listed.GetReasons(), "shrunk"):
-			c.doubt = "far smaller than before"
 		case listed.GetOtherCluster():
-			c.doubt = "of another copy of the cluster"
-		case listed.GetFormer() && v != nil:
-			c.doubt = "superseded"
-		case listed.GetTestPassedAt() != nil:
-			c.proof = "passed its test"
+			r.Others = append(r.Others, b)
+		case listed.GetFormer():
+			r.Backups = append(r.Backups, b)
+		default:
+			current = append(current, b)
 		}
-		all = append(all, c)
 	}
-	for _, s := range snapshots {
-		c := dataCopy{
-			kind: kindSnapshot, id: s.GetId(), label: cmp.Or(s.GetName(), s.GetId()),
-			nodeID: s.GetNodeId(), at: s.GetCreatedAt().AsTime(), group: s.GetGroup(),
-		}
-		switch {
-		case held.IsSuperseded(s) || volume.Superseded(v.GetVolume(), s.GetNodeId()):
-			c.doubt = "superseded"
-		case len(currentHolders(v)) > 1:
-			c.doubt = "of one of several separate copies"
-		case slices.ContainsFunc(group, func(name string) bool { return !slices.Contains(c.group, name) }):
-			c.doubt = "lacks a volume of its group"
-		case s.GetConsistency() == snapshothook.Unprepared:
-			c.doubt = "may be torn"
-		}
-		all = append(all, c)
+	if holders := rank.CurrentHolders(v); len(holders) == 1 && len(current) > 0 {
+		r.CreatedAt[current[0].GetSeries()] = holders[0].GetVolume().GetCreatedAt().AsTime()
 	}
-	if round := v.GetStandby().GetRound(); round != nil {
-		doubt := standbyDoubt(v.GetStandby())
-		if doubt == "" && !isLost(v) {
-			doubt = "mirrors the current data"
-		}
-		all = append(all, dataCopy{kind: kindStandby, label: kindStandby, at: round.GetCapturedAt().AsTime(), doubt: doubt})
-	}
-	slices.SortStableFunc(all, func(a, b dataCopy) int { return b.at.Compare(a.at) })
-	return all
+	r.Backups = append(r.Backups, current...)
+	return r
 }
 
-// choose returns the copy that ref names, or else the newest sound one.
-func choose(all []dataCopy, ref string, lost bool) (dataCopy, error) {
-	if ref != "" {
-		all = slices.DeleteFunc(slices.Clone(all), func(c dataCopy) bool { return c.label != ref && !strings.HasPrefix(c.id, ref) })
-		if len(all) != 1 {
-			return dataCopy{}, fmt.Errorf("%q matches %d copies", ref, len(all))
+// rankCopies ranks a volume's copies. It also lists the backups of the other volumes in the newest capture.
+func rankCopies(
+	ctx context.Context, env *command.Env, name string, v *controlpb.VolumeView, backups []*backuppb.VolumeBackup, snapshots []*nodepb.VolumeSnapshot,
+) rank.Ranking {
+	all := map[string]rank.Repository{name: repositoryOf(v, backups)}
+	newest, _ := rank.NewestCapture(all, name)
+	for _, member := range newest[name].GetGroup() {
+		if member == name {
+			continue
 		}
-		return all[0], nil
-	}
-	for _, c := range all {
-		switch {
-		case c.doubt == "":
-			return c, nil
-		case c.kind == kindStandby && lost: // a restore of an older copy would delete the standby
-			return dataCopy{}, fmt.Errorf("the standby is the newest copy, but is doubtful (%s)", c.doubt)
+		view, err := getVolume(ctx, env, member)
+		if err != nil && v != nil { // a removed volume is not restored with an existing one
+			continue
+		}
+		if list, err := backupprogress.List(ctx, env, member); err == nil { // the leader's dry run reports the error
+			all[member] = repositoryOf(view, list)
 		}
 	}
-	return dataCopy{}, errors.New("no copy is known to be sound")
+	return rank.Copies(rank.Input{Name: name, Repositories: all, Snapshots: snapshots, View: v, Now: env.Now()})
 }
 
-func writeCopies(env *command.Env, name string, all []dataCopy) error {
+func getVolume(ctx context.Context, env *command.Env, name string) (*controlpb.VolumeView, error) {
+	volumes, err := command.Client(env, controlpb.NewVolumeServiceClient)()
+	if err != nil {
+		return nil, err
+	}
+	resp, err := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+	return resp.GetVolume(), err
+}
+
+// choose returns the copy that ref names, or else the best one.
+func choose(r rank.Ranking, ref string) (rank.Copy, error) {
+	switch {
+	case ref != "":
+		named := slices.DeleteFunc(slices.Clone(r.Copies), func(c rank.Copy) bool { return c.Label != ref && !strings.HasPrefix(c.ID, ref) })
+		if len(named) != 1 {
+			return rank.Copy{}, fmt.Errorf("%q matches %d copies", ref, len(named))
+		}
+		return named[0], nil
+	case r.Best != nil:
+		return *r.Best, nil
+	case r.Doubtful == nil:
+		return rank.Copy{}, errors.New("no copy is known to be sound")
+	case r.Doubtful.Kind == rank.Standby:
+		return rank.Copy{}, fmt.Errorf("the standby is the newest copy, but is doubtful (it %s)", r.Doubtful.Doubt)
+	}
+	safest := r.Candidates[0]
+	return rank.Copy{}, fmt.Errorf("the newest %s is doubtful (it %s), and the safest is %s %s of %s, which %s",
+		r.Doubtful.Kind, r.Doubtful.Doubt, safest.Kind, command.Printable(safest.Label), safest.At.Format(time.RFC3339), safest.Verdict())
+}
+
+func writeCopies(env *command.Env, name string, all []rank.Copy) error {
 	fmt.Fprintf(env.Out, "Copies of volume %s:\n", command.Printable(name))
 	table := render.Table{
-		{Field: "Copy", Header: "COPY"}, {Field: "Kind", Header: "KIND"}, {Field: "Taken", Header: "TAKEN"}, {Field: "Verdict", Header: "VERDICT"},
+		{Field: "Copy", Header: "COPY"},
+		{Field: "Kind", Header: "KIND"},
+		{Field: "Taken", Header: "TAKEN"},
+		{Field: "Size", Header: "SIZE"},
+		{Field: "Verdict", Header: "VERDICT"},
 	}
-	return table.Write(env.Out, "", noun.Each(func(c dataCopy) render.Row {
-		return render.Row{"Copy": c.label, "Kind": c.kind, "Taken": c.at.Format(time.RFC3339), "Verdict": cmp.Or(c.doubt, c.proof, "not tested")}
+	return table.Write(env.Out, "", noun.Each(func(c rank.Copy) render.Row {
+		size := human.Size(c.SizeBytes)
+		if c.Kind == rank.Standby {
+			size = "-"
+		}
+		return render.Row{"Copy": c.Label, "Kind": string(c.Kind), "Taken": c.At.Format(time.RFC3339), "Size": size, "Verdict": c.Verdict()}
 	})(all))
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/volume/rank"
 	"github.com/muster/muster/proto/backup"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -92,7 +93,7 @@ type restorer struct {
 
 // step is the restore of a volume, and of the other volumes in its copy.
 type step struct {
-	dataCopy
+	rank.Copy
 	name     string
 	warnings []string
 }
@@ -102,8 +103,8 @@ func (s step) optionsHint(message string) string {
 	if !bareOption().MatchString(message) {
 		return ""
 	}
-	verbs := map[string]string{kindBackup: "backups restore", kindSnapshot: "snapshot restore", kindStandby: "failover"}
-	return fmt.Sprintf(` (for that option, use "muster volume %s")`, verbs[cmp.Or(s.kind, kindBackup)])
+	verbs := map[rank.Kind]string{rank.Backup: "backups restore", rank.Snapshot: "snapshot restore", rank.Standby: "failover"}
+	return fmt.Sprintf(` (for that option, use "muster volume %s")`, verbs[cmp.Or(s.Kind, rank.Backup)])
 }
 
 // run plans all steps before it starts the first.
@@ -124,18 +125,18 @@ func (r *restorer) run(ctx context.Context, target, ref string) error {
 		}
 		s, err := r.plan(ctx, v, name, ref)
 		switch {
-		case errors.Is(err, errNoCopy) && !isLost(v):
+		case errors.Is(err, errNoCopy) && !rank.IsLost(v):
 			r.env.Warn(fmt.Sprintf("volume %s has no copy, and stays as it is", name))
 			continue
 		case err != nil:
 			return fmt.Errorf("cannot restore %s: %w%s", name, err, s.optionsHint(err.Error()))
-		case slices.ContainsFunc(s.group, func(member string) bool { return slices.Contains(covered, member) }):
-			return fmt.Errorf("the best copies of volumes %s overlap: restore the volumes by name", strings.Join(s.group, ", "))
+		case slices.ContainsFunc(s.Group, func(member string) bool { return slices.Contains(covered, member) }):
+			return fmt.Errorf("the best copies of volumes %s overlap: restore the volumes by name", strings.Join(s.Group, ", "))
 		}
 		steps = append(steps, s)
-		covered = append(covered, s.group...)
+		covered = append(covered, s.Group...)
 		fmt.Fprintf(r.env.Out, "\nRestore %s from %s: changes after %s (%s) are given up, and the tasks restart.\n\n",
-			strings.Join(s.group, ", "), command.Printable(s.label), s.at.Format(time.RFC3339), human.Ago(timestamppb.New(s.at), r.env.Now()))
+			strings.Join(s.Group, ", "), command.Printable(s.Label), s.At.Format(time.RFC3339), human.Ago(timestamppb.New(s.At), r.env.Now()))
 		for _, warning := range s.warnings {
 			r.env.Warn(command.Printable(warning + s.optionsHint(warning)))
 		}
@@ -169,8 +170,8 @@ func selectVolumes(all []*controlpb.VolumeView, target string) []*controlpb.Volu
 	if len(members) == 0 {
 		return []*controlpb.VolumeView{nil}
 	}
-	anyLost := slices.ContainsFunc(members, isLost)
-	return slices.DeleteFunc(members, func(v *controlpb.VolumeView) bool { return anyLost && !isLost(v) })
+	anyLost := slices.ContainsFunc(members, rank.IsLost)
+	return slices.DeleteFunc(members, func(v *controlpb.VolumeView) bool { return anyLost && !rank.IsLost(v) })
 }
 
 // plan shows a volume's copies, and selects one.
@@ -181,30 +182,30 @@ func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref 
 	if v != nil && v.GetBackup().GetLastSuccess() == nil { // there may be no destination
 		unlisted = nil
 	}
-	if v != nil && !isLost(v) {
+	if v != nil && !rank.IsLost(v) {
 		unlisted = cmp.Or(unlisted, errSnapshots)
 	}
-	for _, h := range currentHolders(v) {
+	for _, h := range rank.CurrentHolders(v) {
 		silent := !h.GetDown() && slices.Contains(snapshots.GetUnreachable(), h.GetHostname())
 		if silent { // a restore would go to that node, and block a failover
 			unlisted = fmt.Errorf("node %s does not respond: repeat this command once it is back or marked down", h.GetHostname())
 		}
 	}
-	all := listCopies(v, backups, snapshots.GetSnapshots())
-	if len(all) == 0 {
+	ranking := rankCopies(ctx, r.env, name, v, backups, snapshots.GetSnapshots())
+	if len(ranking.Copies) == 0 {
 		return s, cmp.Or(unlisted, errNoCopy)
 	}
-	if err := writeCopies(r.env, name, all); err != nil {
+	if err := writeCopies(r.env, name, ranking.Copies); err != nil {
 		return s, err
 	}
-	s.dataCopy, err = choose(all, ref, isLost(v))
-	switch decided := err == nil && (ref != "" || s.kind == kindStandby); {
+	s.Copy, err = choose(ranking, ref)
+	switch decided := err == nil && (ref != "" || s.Kind == rank.Standby); {
 	case decided:
 		return r.preview(ctx, s)
 	case unlisted != nil:
 		err = unlisted
-	case err == nil && len(backups) > 0:
-		err = r.checkBackups(ctx, &s, all)
+	case err == nil && s.Kind == rank.Backup:
+		err = r.checkBackups(ctx, &s, ranking)
 	}
 	if err != nil {
 		return s, fmt.Errorf(`%w; to name a copy, run "muster backup restore %s COPY"`, err, name)
@@ -212,17 +213,16 @@ func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref 
 	return r.preview(ctx, s)
 }
 
-// checkBackups fails if the leader doubts the newest backup. If s has a backup, it gets the leader's choice, which is
-// complete for the whole group.
-func (r *restorer) checkBackups(ctx context.Context, s *step, all []dataCopy) error {
+// checkBackups fails if the leader doubts the newest backup, and otherwise gives s the leader's choice. Only the leader
+// can check the volume for files, and has the order of the backups after a recovery.
+func (r *restorer) checkBackups(ctx context.Context, s *step, ranking rank.Ranking) error {
 	plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, DryRun: true})
 	if candidates := plan.GetCandidates(); len(candidates) > 0 {
 		return fmt.Errorf("the newest backup is doubtful, and the safest is %s", candidates[0].GetText())
 	}
 	for _, v := range plan.GetVolumes() {
-		if s.kind == kindBackup && v.GetName() == s.name {
-			selected := slices.DeleteFunc(all, func(c dataCopy) bool { return c.id != v.GetRestore().GetBackupId() })
-			s.dataCopy, err = choose(selected, "", false)
+		if v.GetName() == s.name {
+			s.Copy, err = choose(ranking, v.GetRestore().GetBackupId())
 		}
 	}
 	return err
@@ -230,17 +230,18 @@ func (r *restorer) checkBackups(ctx context.Context, s *step, all []dataCopy) er
 
 // preview completes a step with the result of the leader's dry run.
 func (r *restorer) preview(ctx context.Context, s step) (step, error) {
-	switch s.kind {
-	case kindStandby:
+	switch s.Kind {
+	case rank.Standby:
 		plan, err := r.failovers.PlanFailover(ctx, &controlpb.PlanFailoverRequest{Name: s.name})
-		s.group = plan.GetNames()
+		s.Group = plan.GetNames()
 		s.warnings = append(plan.GetWarnings(), volumewatch.StandbyUsedUp(s.name))
 		return s, err
-	case kindBackup:
-		plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.id, DryRun: true})
+	case rank.Backup:
+		plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, DryRun: true})
+		s.Group = nil
 		for _, v := range plan.GetVolumes() {
-			s.group = append(s.group, v.GetName())
-			s.nodeID = v.GetRestore().GetNodeId()
+			s.Group = append(s.Group, v.GetName())
+			s.NodeID = v.GetRestore().GetNodeId()
 		}
 		s.warnings = plan.GetLosses()
 		return s, err
@@ -249,21 +250,21 @@ func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 }
 
 func (r *restorer) execute(ctx context.Context, s step) error {
-	switch s.kind {
-	case kindStandby:
-		started, err := r.failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: s.group})
+	switch s.Kind {
+	case rank.Standby:
+		started, err := r.failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: s.Group})
 		if err != nil {
 			return err
 		}
 		return volumewatch.AwaitMove(ctx, r.env, s.name, started.GetMoveId(), false)
-	case kindSnapshot:
-		started, err := r.volumes.RestoreVolumeSnapshot(ctx, &nodepb.RestoreVolumeSnapshotRequest{Node: s.nodeID, Snapshot: s.id, Volumes: s.group})
+	case rank.Snapshot:
+		started, err := r.volumes.RestoreVolumeSnapshot(ctx, &nodepb.RestoreVolumeSnapshotRequest{Node: s.NodeID, Snapshot: s.ID, Volumes: s.Group})
 		if started.GetRestoreId() == "" {
 			return err
 		}
 		return restorewatch.Follow(ctx, r.env, started.GetRestoreId(), false)
 	}
-	started, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.id, Node: s.nodeID, Force: true})
+	started, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, Node: s.NodeID, Force: true})
 	if len(started.GetVolumes()) == 0 {
 		return err
 	}

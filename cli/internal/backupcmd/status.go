@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/rank"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -156,7 +157,7 @@ func (inv inventory) ofVolume(v *controlpb.VolumeView) exposure {
 		return f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_VOLUME && f.GetSubject().GetName() == nameOf(v)
 	})
 	e.testPassed = human.VolumeBackupTest(v, inv.now)
-	if s := v.GetStandby(); s.GetRound() != nil && standbyDoubt(s) == "" && s.GetProblem() == "" {
+	if s := v.GetStandby(); s.GetRound() != nil && rank.StandbyDoubt(s) == "" && s.GetProblem() == "" {
 		e.nodeLoss = "changes since " + human.Ago(s.GetRound().GetCapturedAt(), inv.now) + " (standby)"
 	}
 	e.missing = append(e.missing, policy.TornCopies(v.GetProtection(), v.GetStandby().GetRound(), v.GetBackup().GetLastSuccess()).Warnings()...)
@@ -164,7 +165,7 @@ func (inv inventory) ofVolume(v *controlpb.VolumeView) exposure {
 	case volume.IsExternal(v.GetVolume().GetSpec()):
 		e.nodeLoss, e.clusterLoss = "unknown (external)", "unknown (external)"
 		e.missing = append(e.missing, "its data is outside muster's storage: back it up with another tool")
-	case len(v.GetHolders()) == 0 && !isLost(v):
+	case len(v.GetHolders()) == 0 && !rank.IsLost(v):
 		e.nodeLoss, e.clusterLoss = "nothing (unused)", "nothing (unused)"
 	case inv.schedule == nil:
 		return e // the cluster's row has the remedy

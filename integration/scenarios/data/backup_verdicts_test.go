@@ -117,7 +117,8 @@ func TestBackupOfASupersededCopyMustBeNamed(t *testing.T) {
 
 func TestHealthyRecoveryShowsTheVerdict(t *testing.T) {
 	withFailedTest(t, func(o *restoreOperator, _ string) {
-		o.do("swarm backup -R key.pub cluster.age", "volume update --backup-test ready data", "volume backups test data")
+		o.Script("redis", executortest.Behaviour{})
+		o.do("swarm backup -R key.pub cluster.age", "volume backups test data")
 		if state.VolumeBackupTest(o.State(), "data").GetFailed() != nil {
 			o.T().Fatal("the repeated test has not cleared the failure")
 		}

@@ -5,6 +5,7 @@ package mark
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -16,7 +17,18 @@ const (
 	Held       = nodepb.BackupMark_KIND_HELD
 	Accepted   = nodepb.BackupMark_KIND_ACCEPTED
 	Superseded = nodepb.BackupMark_KIND_SUPERSEDED
+	Restored   = nodepb.BackupMark_KIND_RESTORED
 )
+
+// TestTopic returns the topic of a test's verdicts. Its arguments are digests of the tested volume's name and of the
+// test's settings. The topics of earlier releases have only the former.
+func TestTopic(volume, settings string) string { return volume + "_" + settings }
+
+// testedVolume returns the first part of a verdict's topic.
+func testedVolume(m *nodepb.BackupMark) string {
+	volume, _, _ := strings.Cut(m.GetTopic(), "_")
+	return volume
+}
 
 // Attach adds marks to their backups. The latest mark of a topic wins, so an older state cannot undo a verdict.
 func Attach(backups []*nodepb.RepositoryBackup, marks []*nodepb.BackupMark) {
@@ -29,8 +41,16 @@ func Attach(backups []*nodepb.RepositoryBackup, marks []*nodepb.BackupMark) {
 		slices.SortFunc(all, func(x, y *nodepb.BackupMark) int {
 			return cmp.Or(cmp.Compare(x.GetTopic(), y.GetTopic()), compare(y, x))
 		})
-		b.Marks = slices.CompactFunc(all, func(x, y *nodepb.BackupMark) bool { return x.GetTopic() == y.GetTopic() })
+		latest := slices.CompactFunc(slices.Clone(all), func(x, y *nodepb.BackupMark) bool { return x.GetTopic() == y.GetTopic() })
+		b.Marks = slices.DeleteFunc(latest, func(m *nodepb.BackupMark) bool { return isRestated(m, all) })
 	}
+}
+
+// isRestated reports whether m is an earlier release's verdict that another mark repeats with the name of its test.
+func isRestated(m *nodepb.BackupMark, all []*nodepb.BackupMark) bool {
+	return slices.ContainsFunc(all, func(other *nodepb.BackupMark) bool {
+		return other.GetTopic() != m.GetTopic() && testedVolume(other) == m.GetTopic() && compare(other, m) == 0
+	})
 }
 
 // compare orders marks by time. [Held] follows the [Passed] whose time it has.
@@ -60,18 +80,20 @@ func LastPassed(backups []*nodepb.RepositoryBackup) map[string]*nodepb.Repositor
 	return last
 }
 
-// Failing reports whether a test has failed on b or on an earlier backup of its series, and has not passed since.
-// backups is ordered by time.
+// Failing reports whether a test has failed on b, or on an earlier backup of its series unless a test of the same
+// volume has passed on a later one. backups is ordered by time.
 func Failing(backups []*nodepb.RepositoryBackup, b *nodepb.RepositoryBackup) bool {
-	failing := make(map[string]bool) // by topic
+	failing := make(map[string]bool) // by tested volume
 	for _, other := range backups[:slices.Index(backups, b)+1] {
+		if other.GetSeries() != b.GetSeries() {
+			continue
+		}
 		for _, m := range other.GetMarks() {
-			switch {
-			case other.GetSeries() != b.GetSeries():
-			case m.GetKind() == Failed, m.GetKind() == Held && other != b:
-				failing[m.GetTopic()] = true
-			default:
-				delete(failing, m.GetTopic())
+			delete(failing, testedVolume(m))
+		}
+		for _, m := range other.GetMarks() {
+			if m.GetKind() == Failed || m.GetKind() == Held && other != b {
+				failing[testedVolume(m)] = true
 			}
 		}
 	}

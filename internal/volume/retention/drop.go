@@ -16,6 +16,9 @@ import (
 // peakLifetime is how long the largest backup is kept during a decline that is not a drop yet.
 const peakLifetime = 30 * 24 * time.Hour
 
+// newCopyPeriod is how long a new copy's backups are compared with those of its predecessor.
+const newCopyPeriod = 7 * 24 * time.Hour
+
 // maxSkew is how far a node's clock may be ahead before its backups have a future date.
 const maxSkew = 5 * time.Minute
 
@@ -65,11 +68,41 @@ func (h History) Drop() *clusterpb.BackupDrop {
 	if len(drops) == 0 {
 		return nil
 	}
+	return largestDrop(drops).record()
+}
+
+func (d Drop) record() *clusterpb.BackupDrop {
 	describe := func(b *nodepb.RepositoryBackup) *clusterpb.BackupAttempt {
 		return &clusterpb.BackupAttempt{At: b.GetAt(), Name: b.GetId(), SizeBytes: b.GetSizeBytes(), Files: b.GetFiles()}
 	}
-	d := largestDrop(drops)
 	return &clusterpb.BackupDrop{Before: describe(d.Before), After: describe(d.After)}
+}
+
+// IsFarSmaller reports whether the step from one backup to another is a drop.
+func IsFarSmaller(from, to *nodepb.RepositoryBackup) bool {
+	return slices.ContainsFunc(measures(), func(m measure) bool { return m.drops(from, to) })
+}
+
+// DropAcrossCopies returns a drop if all backups of a new copy are far smaller than the last one of its predecessor, or
+// nil. createdAt has the known creation times of the copies, by series. Such a drop holds nothing, because the
+// predecessor's backups do not expire.
+func (h History) DropAcrossCopies(createdAt map[string]time.Time) *clusterpb.BackupDrop {
+	var before, previous *nodepb.RepositoryBackup
+	var since time.Time
+	for _, b := range h.sequence() {
+		if previous == nil || b.GetSeries() != previous.GetSeries() {
+			before, since = cmp.Or(before, previous), cmp.Or(createdAt[b.GetSeries()], timeOf(b))
+		}
+		isRestored := mark.Find(b, mark.Restored) != nil && b.GetSizeBytes() > 0
+		if isRestored || !IsFarSmaller(before, b) || timeOf(b).Sub(since) > newCopyPeriod {
+			before = nil
+		}
+		previous = b
+	}
+	if before == nil {
+		return nil
+	}
+	return Drop{Before: before, After: previous}.record()
 }
 
 // Describe returns a sentence about a drop, without a subject: "backup 1a2b3c4d has 0B in 0 files, but …".

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/volume/retention"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -46,11 +48,16 @@ func (s *Scheduler) recordDrops(ctx context.Context, inv *inventory, name string
 func (inv *inventory) drops(name string, list []*nodepb.RepositoryBackup) (drops []*clusterpb.BackupDrop) {
 	set, _ := state.BackupSet(inv.st, name)
 	for _, s := range inv.sources[name] {
-		if drop := inv.history(set, s, list).Drop(); drop != nil {
+		if drop := unaccepted(set, inv.history(set, s, list)); drop != nil {
 			drops = append(drops, drop)
 		}
 	}
 	return drops
+}
+
+// unaccepted returns the drop that makes a copy's newest backup doubtful, or nil.
+func unaccepted(set *clusterpb.BackupSet, h retention.History) *clusterpb.BackupDrop {
+	return cmp.Or(h.Drop(), h.DropAcrossCopies(repository.CreationTimes(set)))
 }
 
 // dropAfter returns the drop that a volume has after a requested backup, or nil. before is the inventory from before
@@ -92,7 +99,7 @@ func (s *Scheduler) AcceptVolumeBackups(r *backuppb.AcceptVolumeBackupsRequest, 
 	err = s.update(ctx, inv.st, name, func(set *clusterpb.BackupSet) {
 		for _, m := range inv.sources[name] {
 			series, h := state.BackupSeriesOf(set, m.copy), inv.history(set, m, list)
-			if h.Drop() != nil {
+			if unaccepted(set, h) != nil {
 				series.AcceptedAt = h.Newest().GetAt()
 			}
 			if series != nil {

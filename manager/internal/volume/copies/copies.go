@@ -12,7 +12,9 @@ import (
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/volume/rank"
 	"github.com/muster/muster/manager/internal/volume/failover"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -43,7 +45,7 @@ func ListWithWrites(
 	check failover.Checker, name string, snapshots []*nodepb.VolumeSnapshot, writes map[string]*timestamppb.Timestamp,
 ) []*controlpb.ListedCopy {
 	st := check.State
-	l := lister{Checker: check, name: name, writes: writes, candidates: state.VolumeCopies(st, name)}
+	l := lister{Checker: check, name: name, writes: writes, snapshots: snapshots, candidates: state.VolumeCopies(st, name)}
 	l.volume, _ = st.Volume(name)
 	l.set, _ = state.BackupSet(st, name)
 	for _, c := range l.candidates {
@@ -55,9 +57,7 @@ func ListWithWrites(
 		}
 	}
 	l.addStandby()
-	for _, s := range snapshots {
-		l.addSnapshot(s)
-	}
+	l.addSnapshots()
 	l.addBackups()
 	// The sort is stable, because a directory has at least the data of a capture from the same time.
 	slices.SortStableFunc(l.list, func(a, b *controlpb.ListedCopy) int { return l.timeOf(b).Compare(l.timeOf(a)) })
@@ -68,6 +68,9 @@ func ListWithWrites(
 	for _, c := range l.list {
 		if c.GetObstacle() != "" {
 			c.Text += ", but blocked (" + c.GetObstacle() + ")"
+		}
+		if size, known := l.sizes[c]; known {
+			c.Text += " (" + formatSize(size) + ")"
 		}
 	}
 	return l.list
@@ -94,8 +97,35 @@ type lister struct {
 	set        *clusterpb.BackupSet
 	candidates []*clusterpb.VolumeCopy
 	writes     map[string]*timestamppb.Timestamp
+	snapshots  []*nodepb.VolumeSnapshot
 
-	list []*controlpb.ListedCopy
+	list  []*controlpb.ListedCopy
+	sizes map[*controlpb.ListedCopy]int64
+}
+
+func formatSize(bytes int64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }
+
+func (l *lister) setSize(c *controlpb.ListedCopy, bytes int64) {
+	if l.sizes == nil {
+		l.sizes = make(map[*controlpb.ListedCopy]int64)
+	}
+	l.sizes[c] = bytes
+}
+
+// ranking ranks the recorded backups of a series, which may be nil, and optionally the snapshots.
+func (l *lister) ranking(series *clusterpb.BackupSeries, backupsOnly bool) rank.Ranking {
+	return rank.Copies(rank.Input{
+		Name: l.name, Repositories: map[string]rank.Repository{l.name: repository.Recorded(l.State, l.set, series)},
+		Snapshots: l.snapshots, View: &controlpb.VolumeView{Volume: l.volume}, BackupsOnly: backupsOnly, Now: l.Now,
+	})
+}
+
+// currentSeries returns nil unless the volume has one copy.
+func (l *lister) currentSeries() *clusterpb.BackupSeries {
+	if len(l.candidates) != 1 {
+		return nil
+	}
+	return state.BackupSeriesOf(l.set, l.candidates[0])
 }
 
 // timeOf sorts a missing volume first. The time of its loss is not recorded, but its other copies were taken from it.
@@ -201,21 +231,40 @@ func (l *lister) addStandby() {
 	l.list = append(l.list, listed)
 }
 
-func (l *lister) addSnapshot(s *nodepb.VolumeSnapshot) {
+// addSnapshots gives no command to a snapshot that may have damaged data.
+func (l *lister) addSnapshots() {
+	if len(l.snapshots) == 0 {
+		return
+	}
+	ranked := l.ranking(l.currentSeries(), false).Copies
+	for _, s := range l.snapshots {
+		listed := l.addSnapshot(s)
+		for _, c := range ranked {
+			if c.ID == s.GetId() && c.Doubt.IsDamage() {
+				listed.Text, listed.Command = listed.GetText()+", which "+string(c.Doubt), ""
+			}
+		}
+	}
+}
+
+func (l *lister) addSnapshot(s *nodepb.VolumeSnapshot) *controlpb.ListedCopy {
 	ref, options := cmp.Or(s.GetName(), s.GetId()), "--node "+s.GetHostname()
 	if volume.Superseded(l.volume, s.GetNodeId()) {
 		options += " --to NAME"
 	}
-	l.list = append(l.list, &controlpb.ListedCopy{
+	listed := &controlpb.ListedCopy{
 		Kind: kindSnapshot, Hostname: s.GetHostname(), At: s.GetCreatedAt(),
 		Text:    fmt.Sprintf("snapshot %s on node %s, from %s", ref, s.GetHostname(), l.when(s.GetCreatedAt())),
 		Command: fmt.Sprintf("muster volume snapshot restore %s %s %s", options, l.name, ref),
-	})
+	}
+	l.list = append(l.list, listed)
+	l.setSize(listed, s.GetSizeBytes())
+	return listed
 }
 
 // addBackups adds the last backup of the current copy, and the last one of another copy if that is newer. It omits the
-// backups of a removed volume with the same name, which may have belonged to another team. A backup that has lost much
-// of the data gets no command, so that the advice leads to the one before it.
+// backups of a removed volume with the same name, which may have belonged to another team. A doubtful backup gets no
+// command if there is a safer one.
 func (l *lister) addBackups() {
 	if len(l.candidates) > 1 {
 		for _, c := range l.candidates {
@@ -223,51 +272,59 @@ func (l *lister) addBackups() {
 		}
 		return
 	}
-	var current *clusterpb.BackupSeries
-	if len(l.candidates) == 1 {
-		current = state.BackupSeriesOf(l.set, l.candidates[0])
-	}
+	current := l.currentSeries()
 	newest := current.GetStatus().GetLastSuccess()
-	addLast(current, func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy { return l.addBackup(b, "", id) })
+	if listed := l.addLast(current, func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy { return l.addBackup(b, "", id) }); listed != nil {
+		l.setSize(listed, newest.GetSizeBytes())
+	}
+	var other *clusterpb.BackupSeries
 	for _, series := range l.set.GetSeries() {
 		last := series.GetStatus().GetLastSuccess()
 		owned := slices.ContainsFunc(slices.Concat(l.candidates, l.volume.GetCopies()), func(c *clusterpb.VolumeCopy) bool { return state.BackupSeriesOf(l.set, c) == series })
 		owned = owned || l.volume != nil && last.GetAt().AsTime().After(l.volume.GetCreatedAt().AsTime())
 		if owned && last.GetAt().AsTime().After(newest.GetAt().AsTime()) {
-			newest = last
+			newest, other = last, series
 		}
 	}
-	if newest != current.GetStatus().GetLastSuccess() {
-		l.addBackup(newest, " of another copy", newest.GetName())
-	}
+	l.addLast(other, func(b *clusterpb.BackupAttempt, _ string) *controlpb.ListedCopy {
+		return l.addBackup(b, " of another copy", b.GetName())
+	})
 }
 
-// addSeparateBackups adds the last backup of one of several separate copies, and the one before a drop in size.
+// addSeparateBackups adds the last backup of one of several separate copies, and a safer one if that is doubtful.
 func (l *lister) addSeparateBackups(c *clusterpb.VolumeCopy) {
 	series, target := state.BackupSeriesOf(l.set, c), c.GetHostname()
 	if n, _ := l.State.Node(c.GetNodeId()); c.GetMissing() || lifecycle.Down(n) {
 		target = "NODE"
 	}
-	addLast(series, func(b *clusterpb.BackupAttempt, _ string) *controlpb.ListedCopy {
-		size := units.HumanSizeWithPrecision(float64(b.GetSizeBytes()), 3)
-		listed := l.addBackup(b, fmt.Sprintf(" of the copy on node %s, %s", c.GetHostname(), size), "")
+	l.addLast(series, func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy {
+		note := " of the copy on node " + c.GetHostname()
+		if id == "" || b.GetSizeBytes() > 0 { // a test's record has no size
+			note += ", " + formatSize(b.GetSizeBytes())
+		}
+		listed := l.addBackup(b, note, "")
 		listed.Command = fmt.Sprintf("muster volume backups restore --node %s %s %.8s", target, l.name, b.GetName())
 		return listed
 	})
 }
 
-// addLast adds the last backup of a series, and the one before a drop. The id that add receives is empty for the last one.
-func addLast(series *clusterpb.BackupSeries, add func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy) {
+// addLast adds and returns the last backup of a series, if any. If that is doubtful, it also adds the series' safest one.
+// The id that add receives is empty for the last one.
+func (l *lister) addLast(series *clusterpb.BackupSeries, add func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy) *controlpb.ListedCopy {
 	last := series.GetStatus().GetLastSuccess()
 	if last == nil {
-		return
+		return nil
 	}
-	listed := add(last, "")
-	if drop := series.GetDrop(); drop != nil {
-		listed.Text += ", far smaller than an earlier one"
+	listed, r := add(last, ""), l.ranking(series, true)
+	if r.Doubtful == nil || !r.Doubtful.Doubt.IsDamage() {
+		return listed
+	}
+	listed.Text += ", which " + string(r.Doubtful.Doubt)
+	if safest := r.Candidates[0]; safest.ID != last.GetName() && safest.Series == series.GetId() {
 		listed.Command = ""
-		add(drop.GetBefore(), drop.GetBefore().GetName())
+		add(&clusterpb.BackupAttempt{Name: safest.ID, At: timestamppb.New(safest.At), SizeBytes: safest.SizeBytes}, safest.ID)
 	}
+	return listed
 }
 
 // addBackup adds a backup. Without an ID in the command, a restore selects the current copy's last complete capture.

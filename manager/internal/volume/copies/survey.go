@@ -61,7 +61,7 @@ func brief(c *controlpb.ListedCopy, now time.Time) string {
 	case c.GetUnreachable():
 		s += ", down"
 	case c.GetCommand() == "":
-		s += ", far smaller"
+		s += ", doubtful"
 	}
 	return s
 }

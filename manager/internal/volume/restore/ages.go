@@ -57,7 +57,7 @@ func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lin
 			age = strings.TrimSuffix(describeAge(set[name].GetAt().AsTime(), now)+", "+verdict(set[name]), ", ")
 		case errs[i] != nil && recorded != nil:
 			age = describeAge(recorded.AsTime(), now) + " or later; the repository could not be read"
-			note = recordedDoubt(st, name)
+			note = recordedDoubt(st, name, now)
 		case errs[i] != nil:
 			age = "unknown; the repository could not be read"
 		}

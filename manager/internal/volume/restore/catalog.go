@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/volume/mark"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
+	"github.com/muster/muster/internal/volume/rank"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -43,6 +44,9 @@ func needsOrigin(v *clusterpb.Volume) bool {
 
 // listing has the backups of one repository, in the order of [preferCurrent].
 type listing struct {
+	// directory is set only for the volume of a request without an ID.
+	directory
+
 	backups    []*nodepb.RepositoryBackup
 	fromOrigin bool
 	// others are the backups of other copies of the cluster, which only an ID selects.
@@ -161,39 +165,17 @@ func (c catalog) checkReadable() error {
 	return nil
 }
 
-// capture returns the backups that were captured together with backup b of a volume, by name, including b. If a volume
-// of the catalog lacks its part of the capture, the name of that volume is returned instead.
-func (c catalog) capture(name string, b *nodepb.RepositoryBackup) (set map[string]*nodepb.RepositoryBackup, lacking string) {
-	set = map[string]*nodepb.RepositoryBackup{name: b}
-	for _, member := range b.GetGroup() {
-		l, listed := c[member]
-		if !listed || member == name {
-			continue
-		}
-		all := slices.Concat(l.backups, l.others)
-		i := slices.IndexFunc(all, func(other *nodepb.RepositoryBackup) bool { return other.GetCaptureId() == b.GetCaptureId() })
-		if i < 0 {
-			return nil, member
-		}
-		set[member] = all[i]
-	}
-	return set, ""
-}
-
 // newest returns the newest complete capture that includes a volume.
 func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error) {
-	err := errdefs.ErrNotFound.WithMessage(fmt.Sprintf("volume %s has no backup", name))
-	if len(c[name].others) > 0 {
-		err = errtext.Preconditionf(`only another copy of this cluster has backed up volume %s: to use its data, specify an ID from "muster volume backups ls %[1]s"`, name)
+	switch set, lacking := rank.NewestCapture(c.repositories(), name); {
+	case set != nil:
+		return set, nil
+	case lacking != "":
+		return nil, errtext.Preconditionf("volume %s was captured together with volume %s, which has no backup of that instant: --to restores %[1]s alone, under a new name", name, lacking)
+	case len(c[name].others) > 0:
+		return nil, errtext.Preconditionf(`only another copy of this cluster has backed up volume %s: to use its data, specify an ID from "muster volume backups ls %[1]s"`, name)
 	}
-	for _, b := range slices.Backward(c[name].backups) {
-		set, lacking := c.capture(name, b)
-		if lacking == "" {
-			return set, nil
-		}
-		err = errtext.Preconditionf("volume %s was captured together with volume %s, which has no backup of that instant: --to restores %[1]s alone, under a new name", name, lacking)
-	}
-	return nil, err
+	return nil, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("volume %s has no backup", name))
 }
 
 // otherCopies returns a note if a volume has backups of several copies. After a volume was removed and created again,
@@ -251,11 +233,28 @@ func (op operation) selectBackups(st *state.State, c catalog, now time.Time) *ra
 			return operation{v}.enter(volume.RestoreFailed, "the backups are those of an earlier volume with that name")
 		}
 		if candidates := c.choice(st, name, now); candidates != nil {
-			return op.fail(candidates.describe(&controlpb.StartRestoreRequest{Name: name}))
+			return op.requestChoice(name, set[name], candidates.describe(&controlpb.StartRestoreRequest{Name: name}))
 		}
 		selected[name] = set[name]
 	}
 	return op.update(func(name string, r *clusterpb.VolumeRestore) { c[name].assign(r, selected[name]) })
+}
+
+// requestChoice makes an automatic restore wait until a user's request replaces the record of a volume.
+func (op operation) requestChoice(name string, doubtful *nodepb.RepositoryBackup, question string) *raftpb.Change {
+	return op.update(func(member string, r *clusterpb.VolumeRestore) {
+		r.Phase, r.Err = volume.RestorePending, question
+		if member == name {
+			r.CapturedAt = doubtful.GetAt()
+		}
+	})
+}
+
+// awaitsChoice reports whether a pending restore has requested a choice.
+func (op operation) awaitsChoice() bool {
+	return slices.ContainsFunc(op, func(v *clusterpb.Volume) bool {
+		return v.GetRestore().GetBackupId() == "" && v.GetRestore().GetCapturedAt() != nil
+	})
 }
 
 // predates reports whether a backup belongs to a removed volume whose name v has taken.

@@ -1,52 +1,104 @@
 package restore
 
 import (
-	"cmp"
+	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
+
 	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/internal/volume/mark"
-	"github.com/muster/muster/internal/volume/retention"
+	"github.com/muster/muster/internal/volume/rank"
+	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/volume/repository"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
+// inspectTimeout limits the search for a volume's files.
+const inspectTimeout = 10 * time.Second
+
 // choice has the backups that a user must choose from, safest first.
 type choice []*controlpb.StartRestoreResponse_Candidate
 
-// choice returns nil unless a volume's newest capture is doubtful. The candidates are then the last capture that passed
-// before a test failed, the newest one without a defect, and the newest one.
+// directory has the facts that only a volume's node has. They are zero for a lost volume.
+type directory struct {
+	snapshots []*nodepb.VolumeSnapshot
+	hasFiles  bool
+}
+
+// inspectedCatalog is [Restorer.catalogFor], with the volume's directory if the request has no ID.
+func (s *Restorer) inspectedCatalog(ctx context.Context, st *state.State, r *controlpb.StartRestoreRequest) (catalog, error) {
+	c, err := s.catalogFor(ctx, st, r)
+	if err != nil || r.GetBackup() != "" {
+		return c, err
+	}
+	name, volumes := r.GetName(), &volumeapi.Server{Store: s.cfg.Store, Node: s.cfg.Node}
+	found, _ := volumes.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name}) // a removed volume has none
+	l := c[name]
+	l.snapshots, l.hasFiles = found.GetSnapshots(), s.hasUnsavedFiles(ctx, st, c, name)
+	c[name] = l
+	return c, nil
+}
+
+// hasUnsavedFiles reports whether a volume's newest backup is empty, although a connected node has files in the volume.
+// A node that does not respond, or runs an earlier release, may have some.
+func (s *Restorer) hasUnsavedFiles(ctx context.Context, st *state.State, c catalog, name string) bool {
+	if set, _ := c.newest(name); set == nil || !rank.IsEmpty(set[name]) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
+	defer cancel()
+	up, _ := holders(st, name)
+	return slices.ContainsFunc(up, func(n *clusterpb.Node) bool {
+		conn, err := s.cfg.Node(n.GetId(), n.GetDescription().GetControlAddr())
+		if err != nil {
+			return true
+		}
+		defer conn.Close()
+		resp, err := nodepb.NewVolumeDataServiceClient(conn).GetLastWrite(ctx, &nodepb.GetLastWriteRequest{Name: name})
+		return err != nil || !resp.GetEmpty()
+	})
+}
+
+func (c catalog) repositories() map[string]rank.Repository {
+	all := make(map[string]rank.Repository)
+	for name, l := range c {
+		all[name] = rank.Repository{Backups: l.backups, Others: l.others}
+	}
+	return all
+}
+
+// ranking ranks the backups of a volume.
+func (c catalog) ranking(st *state.State, name string, now time.Time) rank.Ranking {
+	all, policies := c.repositories(), state.VolumeProtections(st)
+	for member, r := range all {
+		set, _ := state.BackupSet(st, member)
+		r.CreatedAt, r.AllowShrink = repository.CreationTimes(set), policies[member].GetAllowShrink()
+		all[member] = r
+	}
+	return rank.Copies(rank.Input{
+		Name: name, Repositories: all, View: &controlpb.VolumeView{Volume: volumeapi.Named(st, name)},
+		Snapshots: c[name].snapshots, HasFiles: c[name].hasFiles, BackupsOnly: true, Now: now,
+	})
+}
+
+// choice returns nil unless a volume's newest capture is doubtful.
 func (c catalog) choice(st *state.State, name string, now time.Time) (candidates choice) {
-	selected, _ := c.newest(name)
-	a := assessor{catalog: c, name: name, now: now, heldAt: c.heldTimes(st, selected, now)}
-	newest, backups := selected[name], c[name].backups
-	if newest == nil || a.doubt(newest) == "" {
-		return nil
-	}
-	var passed, sound *nodepb.RepositoryBackup
-	if mark.Failing(backups, newest) {
-		passed = mark.LastPassed(backups)[newest.GetSeries()]
-	}
-	for _, b := range slices.Backward(backups) {
-		if a.defect(b) == "" {
-			sound = b
-			break
+	r := c.ranking(st, name, now)
+	for _, b := range r.Candidates {
+		status := b.Verdict()
+		if b.Series != r.Doubtful.Series {
+			status += ", but is of an earlier copy or a removed volume"
 		}
-	}
-	for _, b := range slices.Compact([]*nodepb.RepositoryBackup{passed, sound, newest}) {
-		if b != nil {
-			at, status := b.GetAt().AsTime().Format(time.RFC3339), cmp.Or(a.doubt(b), verdict(b), "was not tested")
-			if b.GetSeries() != newest.GetSeries() {
-				status += ", but is of an earlier copy or a removed volume"
-			}
-			line := fmt.Sprintf("backup %.8s of %s, which %s", b.GetId(), at, status)
-			candidates = append(candidates, &controlpb.StartRestoreResponse_Candidate{BackupId: b.GetId(), Text: line})
-		}
+		size := units.HumanSizeWithPrecision(float64(b.SizeBytes), 3)
+		line := fmt.Sprintf("backup %.8s of %s, which %s (%s)", b.ID, b.At.Format(time.RFC3339), status, size)
+		candidates = append(candidates, &controlpb.StartRestoreResponse_Candidate{BackupId: b.ID, Text: line})
 	}
 	return candidates
 }
@@ -70,66 +122,15 @@ func (c choice) describe(r *controlpb.StartRestoreRequest) string {
 	return "the newest backup is doubtful, so name one: run " + strings.Join(options, "; or ")
 }
 
-// heldTimes returns the time of the backup before the drop, for each volume of a capture that has a drop.
-func (c catalog) heldTimes(st *state.State, capture map[string]*nodepb.RepositoryBackup, now time.Time) map[string]time.Time {
-	times := make(map[string]time.Time)
-	for name, b := range capture {
-		allowed := state.VolumeProtection(st, name).GetAllowShrink()
-		h := retention.History{Backups: c[name].backups, Series: b.GetSeries(), AllowShrink: allowed, Now: now}
-		if drop := h.Drop(); drop != nil {
-			times[name] = drop.GetBefore().GetAt().AsTime()
-		}
-	}
-	return times
-}
-
-// assessor describes the captures of one volume, in phrases that follow "which".
-type assessor struct {
-	catalog catalog
-	name    string
-	now     time.Time
-	heldAt  map[string]time.Time
-}
-
-// doubt returns the reason why a backup is restored only by its ID, or "". A failover is not a defect, because the
-// copy's earlier backups are no better. It is not a doubt either if the state prefers that copy to a later backup.
-func (a assessor) doubt(b *nodepb.RepositoryBackup) string {
-	isLater := func(other *nodepb.RepositoryBackup) bool { return other.GetAt().AsTime().After(b.GetAt().AsTime()) }
-	if mark.Find(b, mark.Superseded) != nil && !slices.ContainsFunc(a.catalog[a.name].backups, isLater) {
-		return cmp.Or(a.defect(b), "is of a copy that a failover has superseded")
-	}
-	return a.defect(b)
-}
-
-// defect returns the reason to prefer another capture, or "". It omits the names of the group's other volumes, which may
-// be outside the user's scope.
-func (a assessor) defect(b *nodepb.RepositoryBackup) string {
-	capture, lacking := a.catalog.capture(a.name, b)
-	if lacking != "" {
-		return "lacks a volume of its group"
-	}
-	for _, name := range slices.Sorted(maps.Keys(capture)) {
-		switch heldAt, dropped := a.heldAt[name]; {
-		case mark.Find(capture[name], mark.Failed) != nil:
-			return verdict(capture[name])
-		case retention.IsFuture(b.GetAt().AsTime(), a.now):
-			return "has a date in the future"
-		case mark.Failing(a.catalog[name].backups, capture[name]):
-			return "follows a backup that failed its test"
-		case dropped && capture[name].GetAt().AsTime().After(heldAt):
-			return "may lack data after a drop in size"
-		}
-	}
-	return ""
-}
-
-// verdict describes the result of a backup's tests, or returns "".
+// verdict describes the result of a backup's tests, or its lack of files. It returns "" if there is neither.
 func verdict(b *nodepb.RepositoryBackup) string {
 	switch {
 	case mark.Find(b, mark.Failed) != nil:
 		return "failed its test"
 	case mark.Find(b, mark.Passed, mark.Held) != nil:
 		return "passed its test"
+	case rank.IsEmpty(b):
+		return "empty"
 	}
 	return ""
 }
@@ -142,13 +143,12 @@ func (c catalog) failedTest(name string) []string {
 	return []string{"this backup failed its test"}
 }
 
-// recordedDoubt returns a note if the state has a drop or a failed test, for a repository that cannot be read.
-func recordedDoubt(st *state.State, name string) string {
+// recordedDoubt returns a note if the state's last backup is doubtful, for a repository that cannot be read.
+func recordedDoubt(st *state.State, name string, now time.Time) string {
 	set, _ := state.BackupSet(st, name)
 	for _, c := range state.VolumeCopies(st, name) {
-		series := state.BackupSeriesOf(set, c)
-		dropped := series.GetDrop() != nil && !state.VolumeProtection(st, name).GetAllowShrink()
-		if dropped || series.GetTest().GetFailed() != nil {
+		recorded := map[string]rank.Repository{name: repository.Recorded(st, set, state.BackupSeriesOf(set, c))}
+		if rank.Copies(rank.Input{Name: name, Repositories: recorded, Now: now}).Doubtful != nil {
 			return `the last recorded backup is doubtful: "muster volume backups restore --status" shows the candidates`
 		}
 	}

@@ -162,7 +162,7 @@ func (op operation) start(st *state.State, now time.Time) *raftpb.Change {
 	if obstacle := op.newerData(st); obstacle != "" {
 		return op.setObstacle(obstacle)
 	}
-	if awaitsReports(st, now) {
+	if op.awaitsChoice() || awaitsReports(st, now) {
 		return op.setObstacle("")
 	}
 	able, err := place(st, op.names(), now)
@@ -174,7 +174,8 @@ func (op operation) start(st *state.State, now time.Time) *raftpb.Change {
 	target := able[(last+1)%len(able)]
 	hasEmptyCopy := slices.ContainsFunc(op.names(), func(name string) bool { return volume.On(target, name) != nil })
 	return op.update(func(_ string, r *clusterpb.VolumeRestore) {
-		r.Phase, r.NodeId, r.Replace, r.BackupId = volume.RestoreDownloading, target.GetId(), hasEmptyCopy, ""
+		r.Phase, r.NodeId, r.Replace = volume.RestoreDownloading, target.GetId(), hasEmptyCopy
+		r.BackupId, r.CapturedAt = "", nil
 	})
 }
 

@@ -30,7 +30,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 	var losses, notes []string
 	var candidates choice
 	restoreID := id.New()
-	load := sync.OnceValues(func() (catalog, error) { return s.catalogFor(ctx, s.cfg.Store.State(), r) })
+	load := sync.OnceValues(func() (catalog, error) { return s.inspectedCatalog(ctx, s.cfg.Store.State(), r) })
 	decide := func(st *state.State) (change *raftpb.Change, err error) {
 		if err := checkRequest(st, r); err != nil {
 			return nil, err

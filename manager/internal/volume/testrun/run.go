@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/mark"
 	"github.com/muster/muster/internal/volume/scratch"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -77,6 +79,9 @@ func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clust
 	for name, b := range capture {
 		t.BackupIds[name] = b.GetId()
 	}
+	if err := s.keepFailure(ctx, st, sub, capture, progress); err != nil {
+		return err
+	}
 	volumes, err := sub.targets(st, task, capture)
 	if err != nil {
 		return err
@@ -97,6 +102,23 @@ func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clust
 		first = cmp.Or(first, err)
 	}
 	return first
+}
+
+// keepFailure stores the failure of another test of a capture at the destination, because the state has only the latest
+// verdict.
+func (s *Tester) keepFailure(ctx context.Context, st *state.State, sub subject, capture map[string]*nodepb.RepositoryBackup, progress func(string)) error {
+	topic := mark.TestTopic(repository.Digest(sub.name), sub.settings())
+	isOtherFailure := func(m *nodepb.BackupMark) bool { return m.GetKind() == mark.Failed && m.GetTopic() != topic }
+	if !slices.ContainsFunc(capture[sub.name].GetMarks(), isOtherFailure) {
+		return nil
+	}
+	progress(fmt.Sprintf(`this backup has failed another test, and stays doubtful: to test a new one, first run "muster volume backups create %s"`, sub.name))
+	for name := range capture {
+		if err := s.nodes.StoreMarks(ctx, st, s.cfg.Store.ID(), name); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // place returns the nodes to try. The copy's own node comes first, because it already has the image, the host's files,

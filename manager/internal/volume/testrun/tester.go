@@ -25,6 +25,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -86,7 +87,8 @@ func (s *Tester) plan(st *state.State) (jobs []job.Job, _ time.Duration) {
 		}
 	}
 	for _, sub := range allSubjects(st) {
-		if due, ok := sub.due(); ok {
+		v, _ := st.Volume(sub.name)
+		if due, ok := sub.due(); ok && !volume.Restoring(v) { // a recovered state may have an outdated test
 			jobs = append(jobs, job.Job{Queue: "test", Due: due, Run: func(ctx context.Context) error { return s.testIfDue(ctx, sub) }})
 		}
 	}

@@ -25,15 +25,13 @@ func TestAnotherTestDoesNotOverruleAFailure(t *testing.T) {
 }
 
 func TestRestoreThatHasAskedWaitsForAChoice(t *testing.T) {
-	withFailedTest(t, func(o *restoreOperator, passed string) {
-		failed := o.newestBackup()
+	withEmptiedVolume(t, func(o *restoreOperator, held string) {
 		o.loseAll()
 		o.restoreCluster("--yes --remove-unreachable bucket", 1, "doubtful")
-		time.Sleep(time.Minute)
-		o.muster("volume backups rm --force data "+failed+" "+passed, 0, "")
+		o.muster("volume update --backup-shrink allow data", 0, "") // the doubt ends
 		o.expectNoWriter()
-		o.muster("volume backups restore data", 0, "")
-		o.expectDB("i1", "saved")
+		o.muster("volume backups restore data "+held, 0, "")
+		o.expectDB("i1", "latest")
 	})
 }
 

@@ -195,6 +195,8 @@ func TestRestoreMentionsEarlierCopy(t *testing.T) {
 		o.do("service create -q --name db --mount source=data,target=/d redis")
 		o.awaitBackups("data")
 		o.muster("volume backups restore data", 1, "earlier copy.*backups ls data")
+		o.muster("volume backups restore -f data", 1, "doubtful.*earlier copy")
+		o.do("volume backups accept data")
 		o.muster("volume backups restore -f data", 0, "warning: .*earlier copy")
 		o.muster("volume backups restore -q --to copy data "+o.Repositories.Backups("/data")[0].GetId(), 0, "^copy\n$")
 	})

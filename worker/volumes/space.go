@@ -83,10 +83,16 @@ func (s *Store) checkGrowth(ctx context.Context, names []string, disk diskspace.
 	if size == 0 || need(size, staged) <= spare {
 		return nil
 	}
-	const text = "backups and standby rounds of volume %s need a full copy on this disk, which no longer fits if the data grows by %d%%"
+	outlook, severity := fmt.Sprintf("which no longer fits if the data grows by %d%%", growthPercent), finding.SeverityWarning
+	if size-staged > max(spare, 0) {
+		outlook, severity = "which does not fit, so the next one will fail", finding.SeverityError
+	}
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, &finding.Error{Key: finding.Victim{Kind: finding.VictimVolume, Name: name}.Key(), Text: fmt.Sprintf(text, name, growthPercent)})
+		errs = append(errs, &finding.Error{
+			Key: finding.Victim{Kind: finding.VictimVolume, Name: name}.Key(), Severity: severity,
+			Text: fmt.Sprintf("backups and standby rounds of volume %s need a full copy on this disk, %s", name, outlook),
+		})
 	}
 	return errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/restore"
+	"github.com/muster/muster/manager/internal/volume/status"
 	"github.com/muster/muster/manager/recovery"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -23,4 +24,8 @@ func AddBackupAges(ctx context.Context, p *recovery.Plan, st *state.State, repos
 	ages, doubts := restore.Ages(ctx, recovered, restic.WithFormer(repositories).List, now)
 	p.Preview.BackupAges = ages[:min(len(ages), len(p.Preview.GetRestores()))] // that list has a size limit
 	p.Preview.BackupDoubts = doubts
+}
+
+func (m *Manager) backupStatus() *status.Server {
+	return &status.Server{Store: m.cfg.Store, Findings: m.findings, StateBackups: m.backups.List, Survey: m.restores.Survey, Node: m.cfg.Node}
 }

@@ -205,6 +205,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	})
 	backuppb.RegisterVolumeBackupServiceServer(s, m.volumeBackups)
 	backuppb.RegisterBackupTestServiceServer(s, m.backupTests)
+	backuppb.RegisterBackupStatusServiceServer(s, m.backupStatus())
 	controlpb.RegisterLogServiceServer(s, m.broker)
 	logspb.RegisterLogsServiceServer(s, m.broker)
 	capb.RegisterCAServiceServer(s, ca.NewService(caState{m.cfg.Store}, m.cfg.ExternalCA, m.cfg.Log.With("part", "ca")))

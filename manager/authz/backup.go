@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/exposure"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -43,6 +44,8 @@ func (s *Scope) backups(p access.Permission, name string) error {
 
 func (s *Scope) backupRequest(p access.Permission, request proto.Message) error {
 	switch r := request.(type) {
+	case *backuppb.ListExposuresRequest:
+		return nil // the response is filtered
 	case *backuppb.ListVolumeBackupsRequest:
 		if r.GetName() == "" {
 			return nil // the response is filtered
@@ -78,4 +81,22 @@ func (f filter) volumeBackup(b *backuppb.VolumeBackup) bool {
 		stored.Group = slices.DeleteFunc(stored.GetGroup(), hidden)
 	}
 	return !hidden(b.GetName())
+}
+
+// exposure filters a row of the backup status, and reports whether the user may read it.
+func (f filter) exposure(e *backuppb.Exposure) bool {
+	keep(&e.Findings, f.canReadFinding)
+	switch {
+	case e.GetKind() == exposure.KindCluster:
+		return true
+	case e.GetKind() == exposure.KindVolume:
+		return f.volume(access.ReadVolume, e.GetName()) == nil
+	case len(e.GetServices()) == 0: // standalone containers
+		return access.AllowsAll(f.user, access.ManageContainer)
+	}
+	keep(&e.Services, func(name string) bool {
+		svc, _ := f.st.ServiceByName(name)
+		return f.canRead(serviceObject(svc))
+	})
+	return len(e.GetServices()) > 0
 }

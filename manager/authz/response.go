@@ -117,6 +117,8 @@ func (s *Scope) filterVolumes(response proto.Message) error {
 		filterSnapshots(f, r)
 	case *backuppb.ListVolumeBackupsResponse:
 		keep(&r.Backups, f.volumeBackup)
+	case *backuppb.ListExposuresResponse:
+		keep(&r.Exposures, f.exposure)
 	case *backuppb.TestVolumeBackupResponse:
 		r.Result = f.backupTestStatus(&clusterpb.BackupTestStatus{Passed: r.GetResult()}).GetPassed()
 	case *controlpb.ListRestoresResponse:

@@ -41,8 +41,12 @@ func repositoryOf(v *controlpb.VolumeView, backups []*backuppb.VolumeBackup) ran
 			current = append(current, b)
 		}
 	}
-	if holders := rank.CurrentHolders(v); len(holders) == 1 && len(current) > 0 {
-		r.CreatedAt[current[0].GetSeries()] = holders[0].GetVolume().GetCreatedAt().AsTime()
+	for _, h := range rank.CurrentHolders(v) {
+		for _, b := range current {
+			if b.GetHostname() == h.GetHostname() {
+				r.CreatedAt[b.GetSeries()] = h.GetVolume().GetCreatedAt().AsTime()
+			}
+		}
 	}
 	r.Backups = append(r.Backups, current...)
 	return r

@@ -102,6 +102,10 @@ EOF`)
 	}
 	awaitVolumes(2)
 	manager.Must(`muster swarm backup keygen key && muster swarm backup schedule set --volumes -R key.pub --schedule '@every 3650d' "$PWD/backups"`)
+	manager.Must("muster backup status --exit-code")
+	worker.Must(`mkdir "$PWD/uploads" && muster run -d --name files -v "$PWD/uploads:/up" busybox sleep 1d`)
+	manager.MustFail("muster backup status --exit-code", 1, "container files on node")
+	worker.Must("muster rm -f files")
 
 	worker.Must(`muster exec shop-db-1 sh -c 'echo mistake | tee /data/rows /wal/rows'`)
 	manager.MustFail("muster volume backups restore -f shop_data", 1, "stop the container first")

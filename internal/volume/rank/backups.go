@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/mark"
 	"github.com/muster/muster/internal/volume/retention"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -46,6 +47,12 @@ func NewestCapture(repositories map[string]Repository, name string) (c Capture, 
 
 // IsEmpty reports whether a backup has no files. Those of early releases have no file count.
 func IsEmpty(b *nodepb.RepositoryBackup) bool { return b.GetSizeBytes() == 0 && b.GetFiles() == 0 }
+
+// Predates reports whether a backup from a time belongs to a removed volume whose name v has taken. A recovery does not
+// use such a backup. status has the results of v's own backups.
+func Predates(at time.Time, v *clusterpb.Volume, status *clusterpb.BackupStatus) bool {
+	return status.GetLastSuccess() == nil && at.Before(v.GetCreatedAt().AsTime())
+}
 
 // assessor derives the doubts.
 type assessor struct {

@@ -229,7 +229,7 @@ func (op operation) selectBackups(st *state.State, c catalog, now time.Time) *ra
 			return op.fail(fmt.Sprintf(`the backups of volume %s are not at the destination: set their location with "muster swarm backup schedule set"`, name))
 		case err != nil:
 			return operation{v}.enter(volume.RestoreFailed, errtext.Brief(err))
-		case predates(st, v, set[name]):
+		case rank.Predates(set[name].GetAt().AsTime(), v, state.VolumeBackupStatus(st, name)):
 			return operation{v}.enter(volume.RestoreFailed, "the backups are those of an earlier volume with that name")
 		}
 		if candidates := c.choice(st, name, now); candidates != nil {
@@ -255,9 +255,4 @@ func (op operation) awaitsChoice() bool {
 	return slices.ContainsFunc(op, func(v *clusterpb.Volume) bool {
 		return v.GetRestore().GetBackupId() == "" && v.GetRestore().GetCapturedAt() != nil
 	})
-}
-
-// predates reports whether a backup belongs to a removed volume whose name v has taken.
-func predates(st *state.State, v *clusterpb.Volume, b *nodepb.RepositoryBackup) bool {
-	return state.VolumeBackupStatus(st, v.GetId()).GetLastSuccess() == nil && b.GetAt().AsTime().Before(v.GetCreatedAt().AsTime())
 }

@@ -74,16 +74,21 @@ func (c catalog) repositories() map[string]rank.Repository {
 	return all
 }
 
-// ranking ranks the backups of a volume.
-func (c catalog) ranking(st *state.State, name string, now time.Time) rank.Ranking {
+// withSettings returns the repositories with the state's facts about their volumes.
+func (c catalog) withSettings(st *state.State) map[string]rank.Repository {
 	all, policies := c.repositories(), state.VolumeProtections(st)
 	for member, r := range all {
 		set, _ := state.BackupSet(st, member)
 		r.CreatedAt, r.AllowShrink = repository.CreationTimes(set), policies[member].GetAllowShrink()
 		all[member] = r
 	}
+	return all
+}
+
+// ranking ranks the backups of a volume.
+func (c catalog) ranking(st *state.State, name string, now time.Time) rank.Ranking {
 	return rank.Copies(rank.Input{
-		Name: name, Repositories: all, View: &controlpb.VolumeView{Volume: volumeapi.Named(st, name)},
+		Name: name, Repositories: c.withSettings(st), View: &controlpb.VolumeView{Volume: volumeapi.Named(st, name)},
 		Snapshots: c[name].snapshots, HasFiles: c[name].hasFiles, BackupsOnly: true, Now: now,
 	})
 }

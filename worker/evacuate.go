@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -59,7 +59,7 @@ func (w *Worker) awaitFailovers(ctx context.Context) error {
 		return slices.ContainsFunc(w.currentDesired().settings.GetVolumes(), matches)
 	}
 	hasLeft := func(v *clusterpb.Volume) bool {
-		return lease.Planned(v.GetMove()) && v.GetMove().GetSource() == w.cfg.NodeID
+		return movekind.RulesOf(v.GetMove()).Planned() && v.GetMove().GetSource() == w.cfg.NodeID
 	}
 	if !exists(hasStandby) && !exists(hasLeft) {
 		return nil

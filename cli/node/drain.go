@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/cli/internal/drain"
 	"github.com/muster/muster/cli/task"
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -86,7 +86,7 @@ func finishDrain(ctx context.Context, env *command.Env, volumes controlpb.Volume
 		for _, view := range all {
 			name, m := view.GetVolume().GetId(), view.GetVolume().GetMove()
 			switch {
-			case !lease.Planned(m) || m.GetSource() != node:
+			case !movekind.RulesOf(m).Planned() || m.GetSource() != node:
 			case m.GetPhase() == volume.Failed && awaited[name]:
 				return fmt.Errorf("the node is not drained, because volume %s has not moved to its standby: %s", name, m.GetErr())
 			case volume.Moving(m):

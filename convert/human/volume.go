@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/muster/muster/internal/volume/movekind"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -15,7 +16,7 @@ func VolumeMove(v *controlpb.VolumeView) string {
 		return ""
 	}
 	status := fmt.Sprintf("%s to %s: %s", v.GetMoveSource(), v.GetMoveTarget(), volume.Word(m.GetPhase()))
-	if m.GetFailover() {
+	if movekind.RulesOf(m).Failover {
 		status += " (failover)"
 	}
 	if reason := cmp.Or(m.GetErr(), v.GetTransfer().GetErr()); reason != "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -109,7 +110,7 @@ func expectsFailover(s *state.State, v *clusterpb.Volume, now time.Time) bool {
 func hasFailedOver(s *state.State, t *clusterpb.Task) bool {
 	return slices.ContainsFunc(spec.VolumesOf(t, nil), func(name string) bool {
 		v, _ := s.Volume(name)
-		return v.GetMove().GetFailover() && v.GetMove().GetPhase() == volume.Done
+		return movekind.RulesOf(v.GetMove()).Failover && v.GetMove().GetPhase() == volume.Done
 	})
 }
 

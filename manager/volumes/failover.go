@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -44,7 +44,7 @@ func isUnreachable(s *state.State, t *clusterpb.Task) bool {
 
 // isFaulty reports whether a node is the connected source of an automatic failover. It may be unable to stop a container.
 func isFaulty(m *clusterpb.VolumeMove, nodeID string) bool {
-	return m.GetTrigger() == clusterpb.VolumeMove_TRIGGER_FAULT && nodeID == m.GetSource()
+	return movekind.Of(m) == movekind.Fault && nodeID == m.GetSource()
 }
 
 func orphan(t *clusterpb.Task) *raftpb.Change {
@@ -60,11 +60,11 @@ func (m move) advance() *raftpb.Change {
 	})
 	next := m.GetPhase() + 1
 	switch {
-	case lease.Planned(m.VolumeMove) && volume.Reversible(m.VolumeMove) && !reached:
+	case m.rules.Planned() && volume.Reversible(m.VolumeMove) && !reached:
 		return state.AdvanceVolumeMove(m.VolumeMove, volume.Failed, "the target node needs an upgrade to fetch a last round")
-	case m.GetFailover() && next == volume.Syncing && !reached:
+	case m.rules.Failover && next == volume.Syncing && !reached:
 		next = volume.Switching
-	case m.GetFailover() && next == volume.Cleaning:
+	case m.rules.Failover && next == volume.Cleaning:
 		next = volume.Done
 	}
 	change := state.AdvanceVolumeMove(m.VolumeMove, next, "")
@@ -75,7 +75,7 @@ func (m move) advance() *raftpb.Change {
 // awaitsContainers reports whether a node of a failover has yet to confirm that no standalone container uses a volume.
 func (m move) awaitsContainers(v *clusterpb.Volume, n *clusterpb.Node) bool {
 	responds := n != nil && !lifecycle.Down(n) && !isFaulty(m.VolumeMove, n.GetId())
-	return m.GetFailover() && responds && volume.Transfer(v, n).GetFinished() < volume.Stopping
+	return m.rules.Failover && responds && volume.Transfer(v, n).GetFinished() < volume.Stopping
 }
 
 // leaseLeft returns how long a failover must stay in Stopping for the leader's grants. The target waits for

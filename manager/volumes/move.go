@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/volume"
@@ -16,6 +17,8 @@ import (
 type move struct {
 	*clusterpb.VolumeMove
 
+	kind           movekind.Kind
+	rules          movekind.Rules
 	volumes        []*clusterpb.Volume
 	source, target *clusterpb.Node // nil when removed from the cluster
 	tasks          func() map[string][]*clusterpb.Task
@@ -25,10 +28,12 @@ type move struct {
 
 func newMove(s *state.State, volumes []*clusterpb.Volume, tasks func() map[string][]*clusterpb.Task) move {
 	m := move{VolumeMove: volumes[0].GetMove(), volumes: volumes, tasks: tasks}
+	m.kind = movekind.Of(m.VolumeMove)
+	m.rules = movekind.RulesOf(m.VolumeMove)
 	m.source, _ = s.Node(m.GetSource())
 	m.target, _ = s.Node(m.GetTarget())
 	isExtended := func(v *clusterpb.Volume) bool { return state.LeaseExtended(s, v.GetId()) }
-	m.extended = m.GetAwaitsLease() && slices.ContainsFunc(volumes, isExtended)
+	m.extended = m.kind == movekind.Leased && slices.ContainsFunc(volumes, isExtended)
 	return m
 }
 
@@ -36,15 +41,14 @@ func newMove(s *state.State, volumes []*clusterpb.Volume, tasks func() map[strin
 // only the removal of that node aborts the move. Aborting for any other reason would leave two copies of
 // the volume.
 func (m move) failure(now time.Time) string {
-	needsSource := !m.GetFailover() || lease.Planned(m.VolumeMove)
 	switch left, bounded := m.downtimeLeft(now); {
 	case m.target == nil:
 		return "the target node was removed"
 	case !volume.Reversible(m.VolumeMove):
 		return ""
-	case m.source == nil && needsSource:
+	case m.source == nil && m.rules.NeedsSource:
 		return "the source node was removed"
-	case lifecycle.Down(m.source) && needsSource:
+	case lifecycle.Down(m.source) && m.rules.NeedsSource:
 		return "the source node is down"
 	case m.GetPhase() == volume.Copying && m.sourceHasReturned():
 		return "the source node has returned"
@@ -65,19 +69,19 @@ func (m move) failure(now time.Time) string {
 
 // sourceHasReturned reports whether the reason for a failover that the leader started has ended.
 func (m move) sourceHasReturned() bool {
-	if lease.Planned(m.VolumeMove) {
+	if m.rules.Planned() {
 		return lifecycle.TakesTasks(m.source)
 	}
-	return m.GetAutomatic() && !isFaulty(m.VolumeMove, m.GetSource()) && lifecycle.Connected(m.source)
+	return m.kind == movekind.Loss && lifecycle.Connected(m.source)
 }
 
 // downtimeLeft returns how much longer tasks may stay stopped, in the phases that limit downtime.
 func (m move) downtimeLeft(now time.Time) (left time.Duration, bounded bool) {
 	deadline := m.GetStoppedAt().AsTime().Add(m.GetMaxDowntime().AsDuration())
-	if m.GetAutomatic() { // the wait for the lease does not count, and a new leader repeats it
+	if m.rules.Automatic { // the wait for the lease does not count, and a new leader repeats it
 		deadline = deadline.Add(2 * lease.Of(m.volumes[0]))
 	}
-	if m.GetAwaitsLease() {
+	if m.kind == movekind.Leased {
 		deadline = deadline.Add(2 * max(lease.Of(m.volumes[0]), lease.Extension))
 	}
 	return deadline.Sub(now), volume.Frozen(m.VolumeMove) && volume.Reversible(m.VolumeMove)

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/muster/muster/internal/volume/lease"
 	"github.com/muster/muster/internal/volume/lease/grant"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -80,7 +80,7 @@ func plan(s *state.State, remaining func(*clusterpb.Volume) time.Duration, now t
 func evict(s *state.State, v *clusterpb.Volume, tasks func() map[string][]*clusterpb.Task) []*raftpb.Change {
 	if cause := volume.Evicts(v); cause != "" {
 		reason := fmt.Sprintf("its volume %s %s", v.GetId(), cause)
-		if volume.FailingOver(v) && !lease.Planned(v.GetMove()) {
+		if volume.FailingOver(v) && !movekind.RulesOf(v.GetMove()).NeedsSource {
 			return fence(s, v.GetMove(), tasks()[v.GetId()], reason)
 		}
 		return stop(tasks()[v.GetId()], reason)

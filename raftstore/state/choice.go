@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/choice"
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -101,7 +102,7 @@ func (tx *tx) completeEmptyChoices(n *clusterpb.Node) {
 // recordMove makes a volume's choice follow the kept copy to the target of a completed move.
 func (tx *tx) recordMove(v *clusterpb.Volume) {
 	target, isMember := tx.nodes.get(v.GetMove().GetTarget())
-	hasMoved := v.GetMove().GetPhase() == volume.Done && !v.GetMove().GetFailover()
+	hasMoved := v.GetMove().GetPhase() == volume.Done && !movekind.RulesOf(v.GetMove()).Failover
 	if hasMoved && isMember && v.GetChoice() != nil {
 		tx.recordChoice(v, target)
 	}

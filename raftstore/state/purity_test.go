@@ -30,6 +30,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/volume/choice",
 		"github.com/muster/muster/internal/volume/group",
 		"github.com/muster/muster/internal/volume/lease",
+		"github.com/muster/muster/internal/volume/movekind",
 		"github.com/muster/muster/proto/cluster/v1",
 		"github.com/muster/muster/proto/constraint",
 		"github.com/muster/muster/proto/dependency",

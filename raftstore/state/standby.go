@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -113,10 +114,10 @@ func (tx *tx) startFailover(names []string, m *clusterpb.VolumeMove) error {
 		if volume.Moving(v.GetMove()) || volume.Restoring(v) || v.GetStandby().GetTarget() != m.GetTarget() {
 			return reject(conflict, "volume %s was changed meanwhile", name)
 		}
-		if armed, _ := tx.fenceArmed(name); m.GetAutomatic() && (!armed || v.GetStandby().GetSource() != m.GetSource()) {
+		if armed, _ := tx.fenceArmed(name); movekind.RulesOf(m).Automatic && (!armed || v.GetStandby().GetSource() != m.GetSource()) {
 			return reject(conflict, "the fence of volume %s is not armed", name)
 		}
-		if m.GetAutomatic() && tx.leaseExtended(name) {
+		if movekind.RulesOf(m).Automatic && tx.leaseExtended(name) {
 			return reject(conflict, "the lease of volume %s is extended", name)
 		}
 		tx.setMove(v, m)
@@ -136,7 +137,7 @@ func (tx *tx) finishFailover(name, target string) error {
 	}
 	for _, c := range v.GetCopies() {
 		if c.GetNodeId() == v.GetMove().GetSource() {
-			c.Fenced, c.Redundant = true, lease.Planned(v.GetMove()) && !c.GetMissing()
+			c.Fenced, c.Redundant = true, movekind.RulesOf(v.GetMove()).Planned() && !c.GetMissing()
 		}
 	}
 	recordFailover(v)
@@ -149,7 +150,7 @@ func (tx *tx) finishFailover(name, target string) error {
 func (tx *tx) undoDrain(m *clusterpb.VolumeMove) error {
 	n, _ := tx.nodes.get(m.GetSource())
 	drained := n.GetSpec().GetAvailability() == clusterpb.NodeSpec_AVAILABILITY_DRAIN
-	if m.GetTrigger() != clusterpb.VolumeMove_TRIGGER_DRAIN || !volume.Frozen(m) || !drained {
+	if movekind.Of(m) != movekind.Drain || !volume.Frozen(m) || !drained {
 		return nil
 	}
 	active := proto.CloneOf(n.GetSpec())

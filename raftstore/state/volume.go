@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
@@ -263,12 +264,12 @@ func (tx *tx) setVolumeStatus(s *raftpb.SetVolumeStatus) error {
 }
 
 func (tx *tx) startVolumeMove(s *raftpb.StartVolumeMove) error {
-	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() && !s.GetMove().GetFailover() {
+	if s.GetMove().GetId() == "" || s.GetMove().GetSource() == s.GetMove().GetTarget() && !movekind.RulesOf(s.GetMove()).Failover {
 		return reject(invalid, "a move needs an id and two nodes")
 	}
 	m, tasks := shallow(s.GetMove()), tx.volumeTasks()
 	m.Phase, m.StartedAt = volume.Copying, timestamppb.New(tx.now)
-	if m.GetFailover() {
+	if movekind.RulesOf(m).Failover {
 		return tx.startFailover(s.GetNames(), m)
 	}
 	for _, name := range s.GetNames() {
@@ -314,16 +315,16 @@ func (tx *tx) enterMovePhase(old *clusterpb.Volume, a *raftpb.AdvanceVolumeMove)
 	m.Phase, m.Err, m.Synced = a.GetTo(), a.GetErr(), m.GetSynced() || a.GetSynced()
 	tx.recordMove(v)
 	switch {
-	case a.GetTo() == volume.Cleaning, a.GetTo() == volume.Done && lease.Planned(m):
+	case a.GetTo() == volume.Cleaning, a.GetTo() == volume.Done && movekind.RulesOf(m).Planned():
 		tx.moveBackupSeries(v)
 	case a.GetTo() == volume.Stopping:
 		m.StoppedAt = timestamppb.New(tx.now)
-	case a.GetTo() == volume.Switching && m.GetAutomatic():
+	case a.GetTo() == volume.Switching && movekind.RulesOf(m).Automatic:
 		m.FencedAt = timestamppb.New(tx.now)
 	}
 	tx.putVolume(v)
 	switch {
-	case a.GetTo() == volume.Done && m.GetFailover():
+	case a.GetTo() == volume.Done && movekind.RulesOf(m).Failover:
 		return tx.finishFailover(v.GetId(), m.GetTarget())
 	case a.GetTo() == volume.Failed:
 		return tx.undoDrain(old.GetMove())

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
@@ -110,7 +111,7 @@ func (a *Agent) Order(list []*clusterpb.Volume) (err error) {
 			sources = append(sources, v.GetId())
 		}
 		switch m := v.GetMove(); {
-		case m.GetTarget() == a.nodeID && volume.Transferring(m), m.GetSource() == a.nodeID && m.GetFailover() && m.GetPhase() == volume.Stopping:
+		case m.GetTarget() == a.nodeID && volume.Transferring(m), m.GetSource() == a.nodeID && movekind.RulesOf(m).Failover && m.GetPhase() == volume.Stopping:
 			incoming[v.GetId()] = v
 		case m.GetSource() == a.nodeID && volume.Transferring(m):
 			sending = true
@@ -157,7 +158,7 @@ func (a *Agent) ownPart(v *clusterpb.Volume) *clusterpb.Volume {
 		c.Removed = c.GetRemoved() || c.GetRedundant() && a.mayDropRedundant(v)
 	}
 	// A failover must not stop the containers of a third node, whose volume only has the same name.
-	if m := own.GetMove(); m.GetFailover() && m.GetSource() != a.nodeID && m.GetTarget() != a.nodeID {
+	if m := own.GetMove(); movekind.RulesOf(m).Failover && m.GetSource() != a.nodeID && m.GetTarget() != a.nodeID {
 		m.Failover = false
 	}
 	return own

@@ -11,7 +11,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/volume/held"
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -26,10 +26,10 @@ func (t *transfer) failOver(ctx context.Context) error {
 	if err := s.Grants.CheckWaiver(t.volume); err != nil && isTarget && phase <= volume.Stopping {
 		return err
 	}
-	switch trigger := t.volume.GetMove().GetTrigger(); {
-	case phase == volume.Copying && trigger == clusterpb.VolumeMove_TRIGGER_DRAIN:
+	switch kind := movekind.Of(t.volume.GetMove()); {
+	case phase == volume.Copying && kind == movekind.Drain:
 		return t.syncGroup(ctx) // this shortens the last round, and tests it while the tasks still run
-	case phase == volume.Copying && trigger == clusterpb.VolumeMove_TRIGGER_SHUTDOWN:
+	case phase == volume.Copying && kind == movekind.Shutdown:
 		return t.reachSource(ctx)
 	case phase == volume.Stopping:
 		return t.awaitWriters(ctx, isTarget)
@@ -53,7 +53,7 @@ func (t *transfer) awaitWriters(ctx context.Context, isTarget bool) error {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return lease.Planned(t.volume.GetMove()) && s.hasWriter(name)
+		return movekind.RulesOf(t.volume.GetMove()).Planned() && s.hasWriter(name)
 	}
 	for len(s.Users.containersOf(name)) > 0 || mayWrite() {
 		if !wait.Sleep(ctx, releasePeriod) {

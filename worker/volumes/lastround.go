@@ -10,9 +10,8 @@ import (
 
 	"github.com/containerd/errdefs"
 
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/wait"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/standby"
 )
@@ -40,7 +39,7 @@ func (t *transfer) recordContact(ctx context.Context, err error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.status.ReachedSource = err == nil
-	if err == nil || lease.Planned(t.volume.GetMove()) {
+	if err == nil || movekind.RulesOf(t.volume.GetMove()).Planned() {
 		return err
 	}
 	t.agent.log.WarnContext(ctx, "the failover continues without a last round", "volume", t.volume.GetId(), "err", err)
@@ -54,7 +53,7 @@ func (t *transfer) reachSource(ctx context.Context) error {
 		return nil
 	}
 	timeout := max(silentTimeout, t.agent.store.Grants.Remaining(t.volume)) // the failover waits for that in any case
-	if t.volume.GetMove().GetTrigger() != clusterpb.VolumeMove_TRIGGER_UNSPECIFIED {
+	if movekind.RulesOf(t.volume.GetMove()).LastRound {
 		timeout = liveTimeout
 	}
 	return t.recordContact(ctx, round.Probe(ctx, timeout))
@@ -89,7 +88,7 @@ func (t *transfer) syncGroup(ctx context.Context) error {
 // fetchRound limits an optional round, because a faulty source may never finish it.
 func (t *transfer) fetchRound(ctx context.Context, round standby.LastRound) (err error) {
 	m := t.volume.GetMove()
-	if lease.Planned(m) {
+	if movekind.RulesOf(m).Planned() {
 		err = round.Fetch(ctx)
 		if m.GetPhase() == volume.Copying && errdefs.IsConflict(err) {
 			return nil // the round exceeded the pause limit, but the last one freezes nothing

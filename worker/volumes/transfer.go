@@ -17,7 +17,7 @@ import (
 	"github.com/muster/muster/internal/chunk"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/archive"
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -85,7 +85,7 @@ func (t *transfer) report() *clusterpb.VolumeTransfer {
 func (t *transfer) run(ctx context.Context) {
 	delays := wait.Jittered(100*time.Millisecond, 30*time.Second)
 	tries := transferTries
-	if m := t.volume.GetMove(); lease.Planned(m) && volume.Frozen(m) {
+	if m := t.volume.GetMove(); movekind.RulesOf(m).Planned() && volume.Frozen(m) {
 		tries = stoppedTries
 	}
 	for try := 1; ; try++ {
@@ -130,7 +130,7 @@ func (t *transfer) Write(p []byte) (int, error) {
 
 // work performs the remaining steps of the phase.
 func (t *transfer) work(ctx context.Context) error {
-	if t.volume.GetMove().GetFailover() {
+	if movekind.RulesOf(t.volume.GetMove()).Failover {
 		return t.failOver(ctx)
 	}
 	s, name, phase := t.agent.store, t.volume.GetId(), t.volume.GetMove().GetPhase()

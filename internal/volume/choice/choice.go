@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/volume"
 )
@@ -43,7 +44,7 @@ func Failovers(v *clusterpb.Volume) (moves []*clusterpb.VolumeMove) {
 	for _, m := range append(slices.Clone(v.GetEarlierFailovers()), v.GetMove()) {
 		onSource := func(c *clusterpb.VolumeCopy) bool { return c.GetNodeId() == m.GetSource() && !c.GetRemoved() }
 		isKept := m.GetRetiredBy() != "" || slices.ContainsFunc(v.GetCopies(), onSource)
-		if m.GetAutomatic() && m.GetPhase() == volume.Done && isKept {
+		if movekind.RulesOf(m).Automatic && m.GetPhase() == volume.Done && isKept {
 			moves = append(moves, m)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/spec"
@@ -27,8 +28,8 @@ func Of(v *clusterpb.Volume) time.Duration {
 
 // Revoked reports whether a failover or a restore waits for the lease of a volume, so that no grantor may renew it.
 func Revoked(v *clusterpb.Volume) bool {
-	if m := v.GetMove(); volume.FailingOver(v) {
-		return m.GetAutomatic() || m.GetAwaitsLease()
+	if volume.FailingOver(v) {
+		return movekind.RulesOf(v.GetMove()).AwaitsLease
 	}
 	r := v.GetRestore()
 	return r.GetAwaitsLease() && volume.Restoring(v) && r.GetPhase() >= volume.RestoreStopping

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/volume"
@@ -65,7 +66,7 @@ func restoreEvents(d *diff, s subject, old, now *clusterpb.Volume) {
 func moveEvents(d *diff, s subject, old, now *clusterpb.Volume) {
 	move := now.GetMove()
 	nodes := attributes{"from": d.nodeName(move.GetSource()), "to": d.nodeName(move.GetTarget())}
-	if !move.GetFailover() {
+	if !movekind.RulesOf(move).Failover {
 		d.add(s, "move: "+enumName(move.GetPhase()), move.GetErr(), nodes)
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/docker/go-units"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/internal/volume/rank"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -166,7 +167,7 @@ func (l *lister) addDirectory(c *clusterpb.VolumeCopy) {
 	case l.writes[n.GetId()] != nil:
 		listed.At = l.writes[n.GetId()]
 		status = "last written at " + l.when(listed.GetAt())
-	case c.GetFenced() && m.GetFailover() && m.GetPhase() == volume.Done && m.GetSource() == n.GetId():
+	case c.GetFenced() && movekind.RulesOf(m).Failover && m.GetPhase() == volume.Done && m.GetSource() == n.GetId():
 		listed.At = m.GetStoppedAt()
 		status = "in use until the failover at " + l.when(listed.GetAt())
 	default:

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -212,7 +213,7 @@ func (a *Assessment) checkFence(c failover.Checker, v *clusterpb.Volume) string 
 func (a *Assessment) checkAttempt(s *state.State, v *clusterpb.Volume) string {
 	m := v.GetMove()
 	followsLoss := a.Loss != "" && !m.GetStartedAt().AsTime().Before(a.DueAt.Add(-a.after))
-	if followsLoss && !lease.Planned(m) && a.hasJustFailed(s, v) {
+	if followsLoss && !movekind.RulesOf(m).Planned() && a.hasJustFailed(s, v) {
 		return "the last attempt failed: " + m.GetErr()
 	}
 	return ""
@@ -225,5 +226,5 @@ func (a *Assessment) hasJustFailed(s *state.State, v *clusterpb.Volume) bool {
 	startedAfter := func(n *clusterpb.Node) bool {
 		return !m.GetStartedAt().AsTime().Before(n.GetStatus().GetSince().AsTime())
 	}
-	return m.GetFailover() && m.GetPhase() == volume.Failed && startedAfter(a.Source) && startedAfter(target)
+	return movekind.RulesOf(m).Failover && m.GetPhase() == volume.Failed && startedAfter(a.Source) && startedAfter(target)
 }

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/lease"
+	"github.com/muster/muster/internal/volume/movekind"
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -142,7 +142,7 @@ func swappedTarget(s *state.State, v *clusterpb.Volume) string {
 	old, m := v.GetStandby(), v.GetMove()
 	_, hasSource := s.Node(m.GetSource())
 	arrived := m.GetPhase() == volume.Done && m.GetTarget() == old.GetTarget() && m.GetStartedAt().AsTime().After(old.GetCreatedAt().AsTime())
-	lossless := !m.GetFailover() || lease.Planned(m)
+	lossless := movekind.RulesOf(m).NeedsSource
 	if arrived && hasSource && lossless {
 		return m.GetSource()
 	}

@@ -59,6 +59,9 @@ func (tx *tx) keepFenceReport(v *clusterpb.Volume, n *clusterpb.Node, c *cluster
 	if lifecycle.Down(n) {
 		c.LostAt = timestamppb.New(lease.LastHeartbeat(n))
 	}
+	if feature.FencedAge.In(settings) { // the node's status is about to be deleted
+		c.LostAt = timestamppb.New(c.GetLostAt().AsTime().Add(lease.Overrun(n)))
+	}
 }
 
 // LeaseWaived reports whether either node of a volume's standby has waived its current lease.

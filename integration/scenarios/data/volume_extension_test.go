@@ -45,6 +45,7 @@ func TestFailoverAfterAPlannedStop(t *testing.T) {
 	for _, restarted := range []string{"m1", "w2"} {
 		t.Run(restarted, func(t *testing.T) {
 			withFence(t, 1, func(o standbyOperator, w1, w2 *cluster.Node) {
+				o.do("volume update --failover-max-age 10m data")
 				due := time.Now().Add(finding.RebootTime)
 				o.StopGracefully(w1)
 				time.Sleep(5 * time.Minute)
@@ -98,5 +99,43 @@ func TestCommandsWarnOfAnExtendedLease(t *testing.T) {
 		const warning = "old writers may still accept writes"
 		o.expect("node rm --force w1", 0, warning)
 		o.expect("volume failover --yes data", 0, warning)
+	})
+}
+
+// The writer outlasts its daemon by 8 minutes, without rounds.
+func TestPlannedStopRespectsTheMaximumAge(t *testing.T) {
+	for name, removed := range map[string]bool{"member": false, "removed": true} {
+		t.Run(name, func(t *testing.T) {
+			withFence(t, 1, func(o standbyOperator, w1, w2 *cluster.Node) {
+				o.StopGracefully(w1)
+				time.Sleep(5 * time.Minute)
+				out := o.Leader().MusterWith(o.T().Context(), "", "findings").Out
+				if strings.Contains(out, "needs no command") || !strings.Contains(out, "outlast their stopped daemon") || !strings.Contains(out, "may still serve") {
+					o.T().Errorf("the findings are %s", out)
+				}
+				if removed {
+					o.do("node rm --force w1")
+				}
+				time.Sleep(7 * time.Minute)
+				out = o.Leader().MusterWith(o.T().Context(), "", "findings").Out
+				if serves(w2) || !strings.Contains(out, "has not failed over") {
+					o.T().Fatalf("w2 serves: %t; the findings are %s", serves(w2), out)
+				}
+				o.do("volume failover --yes data")
+				o.expectOneWriterUntil(time.Now().Add(time.Minute), w1, w2)
+			})
+		})
+	}
+}
+
+func TestFailedOverAdvisesNoCommandOnARemovedNode(t *testing.T) {
+	withFence(t, 1, func(o standbyOperator, w1, w2 *cluster.Node) {
+		o.PowerOff(w1)
+		o.expectOneWriterUntil(time.Now().Add(time.Minute), w1, w2)
+		o.do("node rm --force w1")
+		time.Sleep(time.Minute)
+		if out := o.Leader().MusterWith(o.T().Context(), "", "findings").Out; strings.Contains(out, "--node") || !strings.Contains(out, "removed with the old copy") {
+			o.T().Errorf("the findings are %s", out)
+		}
 	})
 }

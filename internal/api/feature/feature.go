@@ -104,6 +104,8 @@ const (
 	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task
 	StackEvidence  = Gate(format.Seventh) // the guards use a stack's routes, and expect the port to which a route moves
 
+	FencedAge = Gate(format.Seventh) // a removed node's copy counts as lost from the end of an extended lease
+
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 )
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/movekind"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -38,6 +39,15 @@ func Revoked(v *clusterpb.Volume) bool {
 // Validity returns how long after a granted request the source's writers are cut off. It is shorter than the
 // lease's duration, because the grantors' clocks may run faster.
 func Validity(duration time.Duration) time.Duration { return duration - duration/10 }
+
+// Overrun returns how long the writers on a node may continue after the announced stop of its daemon, or 0. A record of
+// the extension is not required, because the record ends before the failover is due. A host that shuts down stops them.
+func Overrun(n *clusterpb.Node) time.Duration {
+	if n.GetStatus().GetAnnounced() && !lifecycle.Connected(n) && !n.GetDescription().GetStopping() {
+		return Validity(Extension)
+	}
+	return 0
+}
 
 // ExtendedWarning returns the warning for a command that does not wait for an extended lease.
 func ExtendedWarning(name string) string {

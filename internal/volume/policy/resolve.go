@@ -41,7 +41,7 @@ func Resolve(p *clusterpb.VolumeProtection, settings map[string]string, cluster 
 	resolveFailover(p, settings)
 }
 
-// defaultMaxAge applies without FailoverMaxAgeLabel, unless two intervals are longer.
+// defaultMaxAge applies without FailoverMaxAgeLabel, unless two intervals and the failover's delay are longer.
 const defaultMaxAge = 5 * time.Minute
 
 // FailsOver reports whether labels request an automatic failover.
@@ -52,7 +52,7 @@ func resolveFailover(p *clusterpb.VolumeProtection, settings map[string]string) 
 	interval := p.GetStandbyInterval().AsDuration()
 	switch {
 	case p.GetFailoverAfter() != nil && p.GetStandby() != "":
-		p.FailoverMaxAge = cmp.Or(p.GetFailoverMaxAge(), durationpb.New(max(defaultMaxAge, 2*interval)))
+		p.FailoverMaxAge = cmp.Or(p.GetFailoverMaxAge(), durationpb.New(max(defaultMaxAge, 2*interval+p.GetFailoverAfter().AsDuration())))
 		if age := p.GetFailoverMaxAge().AsDuration(); age <= interval {
 			p.Problems = append(p.Problems, fmt.Sprintf("its standby is refreshed every %s, so it cannot stay younger than %s: "+
 				"raise --failover-max-age, or lower --standby-interval", interval, age))

@@ -42,10 +42,15 @@ func failedOver(st *state.State, m *clusterpb.VolumeMove, names []string) *clust
 		loss = "lost no acknowledged write"
 	}
 	subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: names[0], Name: names[0]}
+	oldCopy, remedy := "keeps the old copy", oldCopyRemedy(m, source, names)
+	if _, member := st.Node(m.GetSource()); !member {
+		oldCopy = "was removed with the old copy"
+		remedy = "That needs no command, and this finding ends a day after the failover. To get the old copy, let its host join the cluster again."
+	}
 	f := judge.NewFinding(subject, whypb.Cause_CAUSE_FAILED_OVER, fmt.Sprintf(
-		"volume %s failed over from node %s to node %s, and %s; node %[2]s counted as lost from %[5]s, and keeps the old copy",
-		strings.Join(names, ", "), source, state.NodeName(st, m.GetTarget()), loss, at(m.GetLostAt())))
-	f.Key, f.StartedAt, f.Remedy = m.GetId(), m.GetFencedAt(), oldCopyRemedy(m, source, names)
+		"volume %s failed over from node %s to node %s, and %s; node %[2]s counted as lost from %[5]s, and %[6]s",
+		strings.Join(names, ", "), source, state.NodeName(st, m.GetTarget()), loss, at(m.GetLostAt()), oldCopy))
+	f.Key, f.StartedAt, f.Remedy = m.GetId(), m.GetFencedAt(), remedy
 	return f
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/volume/lease"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -36,10 +37,14 @@ func NameStranded(st *state.State, found []*clusterpb.Finding, now time.Time) {
 	for _, f := range found {
 		if names := byNode[f.GetSubject().GetId()]; isOutage(f) && len(names) > 0 {
 			slices.Sort(names)
-			if n, _ := st.Node(f.GetSubject().GetId()); !isExpectedBack(n, rebootGrace, now) {
+			n, _ := st.Node(f.GetSubject().GetId())
+			if !isExpectedBack(n, rebootGrace, now) {
 				f.Severity = causes.SeverityError
 			}
 			f.Cause += "; services that wait for it without a running task: " + list(names)
+			if lease.Overrun(n) > 0 {
+				f.Cause += " (their containers outlast the daemon, and may still serve and write)"
+			}
 		}
 	}
 }

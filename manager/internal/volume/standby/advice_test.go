@@ -37,6 +37,7 @@ func TestLapseOfAStoppedDaemon(t *testing.T) {
 		"not armed":         {func(s scene) { s.reportSource(nil); disconnect(s) }, time.Minute, false},
 	} {
 		s := armedScene(t)
+		s.allowStoppedDaemon()
 		now, due := s.Now.Add(tt.away), s.Now.Add(finding.RebootTime).UTC().Format(time.RFC3339)
 		tt.stop(s)
 		check := failover.At(s.State, now)

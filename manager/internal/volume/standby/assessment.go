@@ -176,7 +176,8 @@ func (a *Assessment) checkVolume(s *state.State, v *clusterpb.Volume) string {
 	return ""
 }
 
-// checkAge returns an obstacle if a member's standby exceeds the maximum age by more than the tolerance.
+// checkAge returns an obstacle if a failover could give up more than the maximum age of a member's writes, plus the
+// tolerance. The writers of a lost source continue until their lease ends.
 func (a *Assessment) checkAge(c failover.Checker, v *clusterpb.Volume, tolerance time.Duration) string {
 	_, round := state.Standby(c.State, v.GetId())
 	// A source that is not lost keeps writing. So does one that has sent a round long after its last heartbeat.
@@ -184,10 +185,18 @@ func (a *Assessment) checkAge(c failover.Checker, v *clusterpb.Volume, tolerance
 	if captured.After(at.Add(slack)) {
 		at = c.Now
 	}
-	if at.Sub(captured) <= a.maxAge+tolerance {
-		return ""
+	age, limit := at.Sub(captured), a.maxAge+tolerance
+	switch {
+	case age > limit:
+		return fmt.Sprintf("the standby of volume %s is behind by more than %s (--failover-max-age)", v.GetId(), a.maxAge)
+	case age+a.after > limit:
+		return fmt.Sprintf("the standby of volume %s would be behind by more than %s (--failover-max-age) when its writers are fenced, "+
+			"%s after a loss (--failover-after)", v.GetId(), a.maxAge, a.after)
+	case age+lease.Overrun(a.Source) > limit:
+		return fmt.Sprintf("the writers of volume %s outlast their stopped daemon until %s, which is more than %s (--failover-max-age) after the standby",
+			v.GetId(), at.Add(lease.Overrun(a.Source)).UTC().Format(time.RFC3339), a.maxAge)
 	}
-	return fmt.Sprintf("the standby of volume %s is behind by more than %s (--failover-max-age)", v.GetId(), a.maxAge)
+	return ""
 }
 
 // checkFence returns the reason why the old writers of a member might not be cut off, or "".

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
@@ -89,24 +90,38 @@ func (s scene) wait(seconds int) bool {
 	return volume.FailingOver(s.data())
 }
 
+// oldestRound has exactly the maximum age when the writers are fenced.
+const oldestRound = 5*time.Minute - 30*time.Second
+
 func armedScene(t *testing.T) scene {
 	t.Helper()
 	s := newScene(t, "b", unchanged)
 	s.reportSource(s.fence())
-	s.reportRound(5*time.Minute, s.fence())
+	s.reportRound(oldestRound, s.fence())
 	return s
 }
 
-// The standby has exactly the maximum age at the last heartbeat, and exceeds it when the failover starts.
+// allowStoppedDaemon raises the maximum age above the time for which the writers outlast their daemon.
+func (s scene) allowStoppedDaemon() {
+	spec := proto.CloneOf(s.data().GetSpec())
+	spec.Labels[policy.FailoverMaxAgeLabel] = "15m"
+	s.Apply(state.UpdateVolume(&raftpb.UpdateVolume{Name: "data", Version: s.data().GetVersion(), Labels: spec.GetLabels()}))
+}
+
+// The announced stop is a shutdown, because the writers outlast a stopped daemon.
 func TestFailoverStartsOnTime(t *testing.T) {
 	for announced, delay := range map[bool]int{false: 30, true: 600} {
 		s := armedScene(t)
 		lost := s.Now
+		n, _ := s.State.Node("a")
+		description := proto.CloneOf(n.GetDescription())
+		description.Stopping = announced
+		s.Apply(state.ObserveNode(&raftpb.ObserveNode{Id: "a", Description: description}))
 		s.lose(announced)
 		if s.wait(delay-4) || !s.wait(1) {
 			t.Fatalf("announced %t: the failover did not start after exactly %d s: %v", announced, delay, s.data())
 		}
-		if m := s.data().GetMove(); !m.GetAutomatic() || m.GetTarget() != "b" || !m.GetLostAt().AsTime().Equal(lost) || lost.Sub(m.GetCapturedAt().AsTime()) != 5*time.Minute {
+		if m := s.data().GetMove(); !m.GetAutomatic() || m.GetTarget() != "b" || !m.GetLostAt().AsTime().Equal(lost) || lost.Sub(m.GetCapturedAt().AsTime()) != oldestRound {
 			t.Errorf("the move is %v", m)
 		}
 	}
@@ -121,6 +136,7 @@ func TestObstaclePreventsFailoverAndIsReportedBeforehand(t *testing.T) {
 		"source of an earlier release":  {func(s scene) { s.reportSource(nil) }, "not both confirmed the fence"},
 		"standby of an earlier release": {func(s scene) { s.reportRound(0, nil) }, "not both confirmed the fence"},
 		"old standby":                   {func(s scene) { s.reportRound(301*time.Second, s.fence()) }, "behind by more than 5m0s"},
+		"old at the fence":              {func(s scene) { s.reportRound(oldestRound+time.Second, s.fence()) }, "when its writers are fenced"},
 		"unfenced writer": {func(s scene) {
 			s.reportSource(&clusterpb.VolumeFence{LeaseVersion: s.data().GetLeaseVersion(), Obstacle: "a container"})
 		}, "cannot be fenced: a container"},
@@ -221,6 +237,7 @@ func TestFailoverWaitsForAnExtendedLease(t *testing.T) {
 		"the source has shortened it":    {func(s scene, _ time.Time) { s.reportSource(ended(s)) }, 0},
 	} {
 		s := armedScene(t)
+		s.allowStoppedDaemon()
 		round := s.Now
 		s.Apply(state.SetLeaseExtension(s.data(), true))
 		s.lose(true)

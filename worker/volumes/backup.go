@@ -90,6 +90,7 @@ func (s BackupServer) upload(
 	description := &nodepb.RepositoryBackup{
 		At: timestamppb.New(c.At), Hostname: s.Hostname, CaptureId: c.ID, Group: group, Series: v.GetSeries(),
 		VolumeSpec: s.Store.named(name).report().GetSpec(), Consistency: c.Consistency, Manual: r.GetManual(), Name: r.GetName(),
+		Application: v.GetApplication(),
 	}
 	b, err := s.Repositories.Backup(ctx, v.GetRepository(), c.Dir(name), description, func(done, total int64) error {
 		return stream.Send(&nodepb.BackUpVolumesResponse{Progress: &nodepb.RepositoryProgress{Name: name, DoneBytes: done, TotalBytes: total}})

@@ -33,7 +33,7 @@ const (
 
 // report has a line for each volume and service, by outcome.
 type report struct {
-	restored, running, skipped, failed []string
+	restored, mismatched, running, skipped, failed []string
 	// starting is set if a line of failed may pass without a user's action.
 	starting bool
 }
@@ -87,6 +87,7 @@ func awaitOutcome(ctx context.Context, env *command.Env, p *recoverypb.Preview, 
 	writeList(env.Out, "Running or completed", r.running)
 	writeLines(env.Out, skipped, r.skipped)
 	writeLines(env.Out, "Not restored", p.GetUnprotected())
+	writeLines(env.Out, "Restored, but check the application", r.mismatched)
 	writeLines(env.Out, "Failed", r.failed)
 	return r, nil
 }
@@ -102,6 +103,9 @@ func (r *report) addData(ctx context.Context, conn grpc.ClientConnInterface) err
 		case !restore.GetAutomatic() || restore.GetPhase() == volume.RestoreCanceled:
 		case restore.GetPhase() == volume.RestoreDone:
 			r.restored = append(r.restored, fmt.Sprintf("volume %s, as of %s", v.GetName(), restore.GetCapturedAt().AsTime().Local().Format(time.RFC3339)))
+			if restore.GetMismatch() != "" {
+				r.mismatched = append(r.mismatched, "volume "+v.GetName()+": "+restore.GetMismatch())
+			}
 		default:
 			r.failed = append(r.failed, "volume "+v.GetName()+": "+volume.DescribeRestore(restore))
 			r.starting = r.starting || restore.GetErr()+restore.GetObstacle() == ""

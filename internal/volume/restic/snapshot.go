@@ -33,6 +33,7 @@ const (
 	volumeTag      = "volume"
 	labelTag       = "label"
 	optionTag      = "option"
+	applicationTag = "application"
 	digestTag      = "digest"
 	imageTag       = "image"
 	nameTag        = "name"
@@ -171,6 +172,9 @@ func tagsOf(b *nodepb.RepositoryBackup, c contents) (tags []string) {
 	for name, v := range b.GetVolumeSpec().GetOptions() {
 		add(optionTag, name+"="+v)
 	}
+	for name, v := range b.GetApplication() {
+		add(applicationTag, name+"="+v)
+	}
 	return tags
 }
 
@@ -183,6 +187,7 @@ func (s snapshot) backup() *nodepb.RepositoryBackup {
 		ImageDigest: s.value(digestTag), ImageNames: s.values(imageTag),
 		Consistency: clusterpb.Consistency(clusterpb.Consistency_value[s.value(consistencyTag)]),
 	}
+	b.Application = s.pairs(applicationTag)
 	b.DiskBytes, _ = strconv.ParseInt(s.value(diskTag), 10, 64) // 0 means unknown
 	if name := s.value(volumeTag); name != "" {
 		b.VolumeSpec = &clusterpb.VolumeSpec{Name: name, Labels: s.pairs(labelTag), Options: s.pairs(optionTag)}

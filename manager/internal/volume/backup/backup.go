@@ -14,7 +14,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/group"
+	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -168,13 +170,39 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 	if len(request.GetVolumes()) < len(members) { // a capture of the others would pass for a complete one
 		return errors.New("another volume of its group cannot be backed up")
 	}
-	return repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, func(r *nodepb.BackUpVolumesResponse) {
+	receive := func(r *nodepb.BackUpVolumesResponse) {
 		name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
 		if t[name].GetResult() == nil && slices.ContainsFunc(members, func(m *source) bool { return m.name == name }) {
 			s.nodes.SetProgress(name, r.GetProgress())
 			t[name] = result{TransferUpdate: &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}}
 		}
-	})
+	}
+	setApplication(request, s.coverApplication(ctx, members))
+	err := repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, receive)
+	if !text.IsUnknownField(err) {
+		return err
+	}
+	setApplication(request, nil) // a node of an earlier release
+	return repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, receive)
+}
+
+// coverApplication backs up the cluster if the application of a group has changed, and returns that application's record.
+// The data is backed up even if that fails: a recovery then reports the mismatch.
+func (s *Scheduler) coverApplication(ctx context.Context, members []*source) map[string]string {
+	var names []string
+	for _, m := range members {
+		names = append(names, m.name)
+	}
+	if err := s.cfg.Cluster.Cover(ctx, application.Of(s.cfg.Store.State(), names...).Index()); err != nil {
+		s.cfg.Log.WarnContext(ctx, "cannot back up the cluster together with its volumes", "volumes", names, "err", err)
+	}
+	return application.Of(s.cfg.Store.State(), names...).Record()
+}
+
+func setApplication(request *nodepb.BackUpVolumesRequest, record map[string]string) {
+	for _, v := range request.GetVolumes() {
+		v.Application = record
+	}
 }
 
 // recordVolumes marks the backups of an incomplete group as interim, so that its retries expire no complete one.

@@ -237,7 +237,10 @@ func (op operation) selectBackups(st *state.State, c catalog, now time.Time) *ra
 		}
 		selected[name] = set[name]
 	}
-	return op.update(func(name string, r *clusterpb.VolumeRestore) { c[name].assign(r, selected[name]) })
+	return op.update(func(name string, r *clusterpb.VolumeRestore) {
+		c[name].assign(r, selected[name])
+		r.Mismatch = storedMismatch(st, name, selected[name])
+	})
 }
 
 // requestChoice makes an automatic restore wait until a user's request replaces the record of a volume.

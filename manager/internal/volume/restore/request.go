@@ -77,6 +77,9 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 			AwaitsLease: !r.GetHostOff() && standby.IsLeased(st, name) && v.GetStandby().GetSource() != target.GetId(),
 		}}
 		c[source].assign(item.GetTo(), set[source])
+		if name == source {
+			item.To.Mismatch = storedMismatch(st, name, set[source])
+		}
 		if v == nil {
 			item.Spec = newSpec(st, name, source, set[source])
 		}

@@ -42,7 +42,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
 		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.failedTest(r.GetName()))
 		leases, errLeases := s.leaseWarnings(ctx, st, change)
-		notes = append(notes, leases...)
+		notes = slices.Concat(notes, leases, c.mismatchNotes(st, r))
 		if r.GetBackup() == "" {
 			candidates = c.choice(st, r.GetName(), time.Now())
 		}

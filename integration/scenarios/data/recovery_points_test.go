@@ -1,0 +1,110 @@
+package data
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+const releasedStack = `
+services:
+  db: {image: redis, volumes: ["data:/d"], secrets: [password]}
+  web: {image: "nginx:1"}
+volumes: {data: {}}
+secrets: {password: {external: true}}
+`
+
+// withReleasedStack runs f while the stack shop has a backup with its first release and password.
+func withReleasedStack(t *testing.T, f func(o *restoreOperator)) {
+	t.Helper()
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.RunWithInput("m1", "old", "secret create password -", 0, "")
+		o.do("node update --availability pause w2")
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		o.fill("w1", "first", "shop_data")
+		o.do("volume backups create shop_data")
+		f(o)
+	})
+}
+
+// release changes the password, and the image of the service that does not mount the volume.
+func (o *restoreOperator) release() {
+	o.RunWithInput("m1", "new", "secret update password -", 0, "")
+	o.RunWithInput("m1", strings.Replace(releasedStack, "nginx:1", "nginx:2", 1), "stack deploy --on-drift keep -c - shop", 0, "")
+	time.Sleep(15 * time.Second)
+	o.fill("w1", "second", "shop_data")
+}
+
+func (o *restoreOperator) lastClusterBackup() string {
+	return o.State().Cluster().GetBackups().GetLastSuccess().GetName()
+}
+
+func (o *restoreOperator) expectMatch(out string) {
+	o.T().Helper()
+	if strings.Contains(out, "does not match") {
+		o.T().Errorf("a matching set is reported as a mismatch: %s", out)
+	}
+}
+
+func TestRecoveryBringsBackAMatchingSet(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.release()
+		o.do("volume backups create shop_data")
+		covered := o.lastClusterBackup()
+		o.backUpLater("shop_data")
+		if o.lastClusterBackup() != covered {
+			o.T().Error("the cluster was backed up again without a change")
+		}
+		o.loseAll()
+		o.expectMatch(o.restoreCluster("--remove-unreachable bucket", 0, ""))
+		o.expectContent("i1", "second", "shop_data")
+		web, _ := o.State().ServiceByName("shop_web")
+		db, _ := o.State().ServiceByName("shop_db")
+		password, _ := o.State().FileContent(db.GetFiles()[0].GetFileId(), db.GetFiles()[0].GetRevision())
+		if image := web.GetSpec().GetTask().GetContainers()[0].GetImage(); image != "nginx:2" || string(password) != "new" {
+			o.T().Errorf("the second data has the image %s and the password %q", image, password)
+		}
+	})
+}
+
+func (o *restoreOperator) backUpLater(name string) {
+	time.Sleep(2 * time.Second)
+	o.do("volume backups create " + name)
+}
+
+func TestRecoveryReportsAMismatch(t *testing.T) {
+	const differences = "does not match.*secret password had another value.*shop_web ran nginx:"
+	t.Run("older data", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			o.release()
+			o.do("swarm backup -R key.pub cluster.age")
+			o.loseAll()
+			o.restoreCluster("--dry-run --remove-unreachable cluster.age", 0, "shop_data: .*"+differences+"1 instead of nginx:2")
+			o.restoreCluster("--remove-unreachable cluster.age", 0, "shop_data is restored, but the backup "+differences+"1 instead of nginx:2")
+		})
+	})
+	t.Run("older cluster", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			o.do("swarm backup -R key.pub bucket/cluster.age")
+			o.release()
+			o.do("volume backups create shop_data")
+			o.loseAll()
+			o.on = "i1"
+			o.muster("backup restore --yes -i key bucket/cluster.age", 0, "check the application:\n  volume shop_data: .*"+differences+"2 instead of nginx:1")
+		})
+	})
+}
+
+func TestRestoreInARunningClusterReportsAMismatch(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.do("service scale shop_web=2", "service update -q --force shop_db", "swarm backup schedule rotate-key")
+		first := o.Repositories.Backups("/shop_data")[0].GetId()
+		o.expectMatch(o.muster("backup restore --dry-run shop_data "+first, 0, ""))
+		o.release()
+		o.do("service update -q --env-add MODE=new shop_db")
+		const differences = "shop_db had other settings.*secret password had another value.*shop_web ran nginx:1 instead of nginx:2"
+		o.muster("backup restore --dry-run shop_data "+first, 0, differences)
+		o.muster("volume backups restore -f shop_data "+first, 0, "shop_data is restored, but .*"+differences)
+		o.expectMatch(o.muster("volume backups restore --to copy shop_data "+first, 0, ""))
+	})
+}

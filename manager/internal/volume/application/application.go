@@ -1,0 +1,198 @@
+// Package application identifies the images, settings, secrets and configs that run on a volume's data. A backup stores
+// that record, and a restore compares it with the state. See ../backup/DESIGN.md.
+package application
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// The keys of a record are KIND/NAME. Repositories store them, so neither they nor the inputs of a digest may change.
+const (
+	// kindImage has a container's image, with its digest if that is known. The other kinds have keyed digests.
+	kindImage    = "image"
+	kindSettings = "settings"
+	kindSecret   = "secret"
+	kindConfig   = "config"
+	// keyID identifies the key of the digests. Another cluster's digests cannot be compared.
+	keyID = "key/id"
+)
+
+// maxNamed limits the differences in a message.
+const maxNamed = 5
+
+// Application is the services that mount some volumes, and the other services of their stacks.
+type Application struct {
+	st       *state.State
+	volumes  []string
+	services []*clusterpb.Service
+	// stacks has the key "" if a service belongs to no stack.
+	stacks map[string]bool
+}
+
+// Of returns the application of a group of volumes.
+func Of(st *state.State, volumes ...string) Application {
+	a := Application{st: st, volumes: volumes, stacks: make(map[string]bool)}
+	users, mounting := st.VolumeUsers(), make(map[string]bool)
+	for _, name := range volumes {
+		for _, user := range users[name] {
+			svc, _ := st.ServiceByName(user)
+			mounting[user] = true
+			a.stacks[stack.Of(svc.GetSpec())] = true
+		}
+	}
+	for svc := range st.Services() {
+		owner := stack.Of(svc.GetSpec())
+		if inStack := owner != "" && a.stacks[owner]; inStack || mounting[svc.GetSpec().GetName()] {
+			a.services = append(a.services, svc)
+		}
+	}
+	return a
+}
+
+// Index returns the log index of the application's last change. Nothing shows which services without a stack belong
+// together, so all of them count for each other.
+func (a Application) Index() (index uint64) {
+	for svc := range a.st.Services() {
+		if !a.stacks[stack.Of(svc.GetSpec())] {
+			continue
+		}
+		index = max(index, svc.GetVersion(), svc.GetSpecVersion())
+		for _, used := range svc.GetFiles() {
+			f, _ := a.st.File(used.GetFileId())
+			index = max(index, f.GetVersion())
+		}
+	}
+	for name := range a.stacks {
+		s, _ := state.Stack(a.st, name)
+		index = max(index, s.GetVersion())
+	}
+	for _, name := range a.volumes {
+		v, _ := a.st.Volume(name)
+		index = max(index, v.GetVersion())
+	}
+	return index
+}
+
+// Record returns the value of RepositoryBackup.application.
+func (a Application) Record() map[string]string {
+	record := map[string]string{keyID: a.digest(keyID, nil)}
+	addDigest := func(key string, content []byte) { record[key] = a.digest(key, content) }
+	for _, svc := range a.services {
+		name := svc.GetSpec().GetName()
+		var settings []byte
+		for _, c := range svc.GetSpec().GetTask().GetContainers() {
+			record[strings.TrimSuffix(kindImage+"/"+name+"/"+c.GetName(), "/")] = imageOf(svc, c)
+			settings = fmt.Appendf(settings, "%q %q %q\n", c.GetCommand(), c.GetArgs(), slices.Sorted(slices.Values(c.GetEnv())))
+		}
+		var files []string
+		for _, f := range svc.GetFiles() {
+			files = append(files, fileKey(f))
+			if content, stored := a.st.FileContent(f.GetFileId(), f.GetRevision()); stored {
+				addDigest(fileKey(f), content)
+			}
+		}
+		slices.Sort(files)
+		addDigest(kindSettings+"/"+name, fmt.Appendf(settings, "%q", files))
+	}
+	return record
+}
+
+func fileKey(f *clusterpb.ResolvedFile) string {
+	if f.GetKind() == clusterpb.FileKind_FILE_KIND_SECRET {
+		return kindSecret + "/" + f.GetName()
+	}
+	return kindConfig + "/" + f.GetName()
+}
+
+func imageOf(svc *clusterpb.Service, c *clusterpb.ContainerSpec) string {
+	name, _, _ := strings.Cut(c.GetImage(), "@")
+	for _, i := range svc.GetImages() {
+		if _, digest, pinned := strings.Cut(i.GetPinned(), "@"); pinned && i.GetImage() == c.GetImage() {
+			return name + "@" + digest
+		}
+	}
+	return c.GetImage()
+}
+
+// digest is keyed, because a user who may list backups could otherwise guess a password. It uses the cluster's first
+// backup key, which outlasts a rotation.
+func (a Application) digest(key string, content []byte) string {
+	keys := append(slices.Clone(a.st.Secrets().GetFormerBackupKeys()), a.st.Secrets().GetBackupKey())
+	mac := hmac.New(sha256.New, keys[0])
+	mac.Write([]byte("application\x00" + key + "\x00"))
+	mac.Write(content)
+	return fmt.Sprintf("%.8x", mac.Sum(nil))
+}
+
+// Mismatch describes how the application differs from the one that ran on a backup, or returns "". A service or a secret
+// that was added since is not a difference.
+func (a Application) Mismatch(b *nodepb.RepositoryBackup) string {
+	if b == nil || len(a.services) == 0 {
+		return ""
+	}
+	found := a.differences(b.GetApplication())
+	if len(b.GetApplication()) == 0 {
+		found = a.changesAfter(b.GetAt().AsTime())
+	}
+	if len(found) == 0 {
+		return ""
+	}
+	return "the backup does not match its services (" + text.List(found, maxNamed) + "): roll those changes back, or repeat them in the data"
+}
+
+func (a Application) differences(then map[string]string) (found []string) {
+	now := a.Record()
+	for _, key := range slices.Backward(slices.Sorted(maps.Keys(then))) { // secrets precede images
+		kind, name, _ := strings.Cut(key, "/")
+		value, exists := now[key]
+		switch {
+		case !exists && kind == kindSettings:
+			found = append(found, "service "+name+" is missing")
+		case !exists || value == then[key]:
+		case kind == kindImage:
+			found = append(found, imageDifference(name, then[key], value)...)
+		case now[keyID] != then[keyID]:
+		case kind == kindSettings:
+			found = append(found, "service "+name+" had other settings")
+		case kind == kindSecret || kind == kindConfig:
+			found = append(found, kind+" "+name+" had another value")
+		}
+	}
+	return found
+}
+
+// imageDifference compares digests if both are known, and otherwise names.
+func imageDifference(container, then, now string) []string {
+	oldName, oldDigest, _ := strings.Cut(then, "@")
+	newName, newDigest, _ := strings.Cut(now, "@")
+	pinned := oldDigest != "" && newDigest != ""
+	if pinned && oldDigest == newDigest || !pinned && oldName == newName {
+		return nil
+	}
+	if oldName == newName {
+		oldName, newName = then, now
+	}
+	return []string{fmt.Sprintf("service %s ran %s instead of %s", container, oldName, newName)}
+}
+
+// changesAfter is for a backup of an earlier release, which has no record.
+func (a Application) changesAfter(captured time.Time) (found []string) {
+	for _, svc := range a.services {
+		if svc.GetUpdate().GetStartedAt().AsTime().After(captured) {
+			found = append(found, "service "+svc.GetSpec().GetName()+" was updated later")
+		}
+	}
+	return found
+}

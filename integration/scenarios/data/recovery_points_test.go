@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/muster/muster/worker/executor/executortest"
 )
 
 const releasedStack = `
@@ -106,5 +108,34 @@ func TestRestoreInARunningClusterReportsAMismatch(t *testing.T) {
 		o.muster("backup restore --dry-run shop_data "+first, 0, differences)
 		o.muster("volume backups restore -f shop_data "+first, 0, "shop_data is restored, but .*"+differences)
 		o.expectMatch(o.muster("volume backups restore --to copy shop_data "+first, 0, ""))
+	})
+}
+
+func TestFirstBackupWaitsForItsService(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		expect := func(name string, after time.Duration, want int) {
+			o.T().Helper()
+			time.Sleep(after)
+			if got := len(o.Repositories.Backups("/" + name)); got != want {
+				o.T().Fatalf("volume %s has %d backups, want %d", name, got, want)
+			}
+		}
+		o.Script("unhealthy", executortest.Behaviour{HealthyAfter: 24 * time.Hour})
+		o.Script("starting", executortest.Behaviour{HealthyAfter: 2 * time.Minute})
+		const create = "service create -d --health-cmd check --health-start-period 2h "
+		o.do("service create -d --name plain --mount source=plain,target=/d redis",
+			create+"--name late --mount source=late,target=/d starting",
+			create+"--name slow --mount source=slow,target=/d unhealthy",
+			create+"--name asked --mount source=asked,target=/d unhealthy")
+		expect("plain", 20*time.Second, 0)
+		expect("plain", 20*time.Second, 1)
+		o.do("volume backups create asked")
+		expect("asked", time.Second, 1)
+		expect("late", time.Minute, 0)
+		expect("late", time.Minute, 1)
+		expect("slow", 11*time.Minute, 0)
+		expect("slow", 2*time.Minute, 1)
+		expect("plain", 31*time.Minute, 2)
+		expect("slow", 0, 2)
 	})
 }

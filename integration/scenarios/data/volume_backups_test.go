@@ -65,6 +65,9 @@ func (o backupOperator) backUp(name string, times int) {
 	}
 }
 
+// awaitFirstBackups outlasts the startup of a service without a health check.
+func (backupOperator) awaitFirstBackups() { time.Sleep(35 * time.Second) }
+
 func TestVolumeBackupsSurviveLeaderChange(t *testing.T) {
 	withBackups(t, 3, func(o backupOperator) {
 		o.createDB()
@@ -104,6 +107,7 @@ func TestVolumeRetentionStaysWithinOneCopy(t *testing.T) {
 		time.Sleep(15 * time.Second)
 		o.do("volume choose --empty data", "service scale db=1")
 		o.awaitRunningOn("db", "w1")
+		o.awaitFirstBackups()
 		o.backUp("data", 3)
 		o.expectBackups("data", "w1:current w1:current w1:current w1:former w1:former w2:former")
 		o.do("volume backups rm --former data", "service rm db")
@@ -112,6 +116,7 @@ func TestVolumeRetentionStaysWithinOneCopy(t *testing.T) {
 		})
 		o.expectBackups("data", "w1:former w1:former w1:former")
 		o.do("volume backups check data", "volume backups key data", createDB)
+		o.awaitFirstBackups()
 		o.backUp("data", 3)
 		o.expectBackups("data", "w1:current w1:current w1:current w1:former w1:former w1:former")
 	})
@@ -123,6 +128,7 @@ func TestVolumeBackupsOfGroupsAndCopies(t *testing.T) {
 		first := o.expect("swarm backup ls --format {{.Name}}", 0, "")
 		o.do("service create -q --name db --mode global --mount source=data,target=/d,volume-label=muster.backup=daily " +
 			"--mount source=wal,target=/w --mount source=cache,target=/c,volume-label=muster.backup=off redis")
+		o.awaitFirstBackups()
 		o.backUp("data", 2)
 		o.expectBackups("data", "w1:current w1:current w2:current w2:current") // one scheduled and one manual each
 		o.expectBackups("wal", "w1:current w1:current w2:current w2:current")

@@ -36,7 +36,12 @@ func (s *Scheduler) plan(st *state.State) ([]job.Job, time.Duration) {
 		return jobs, 0
 	}
 	jobs = append(jobs, s.markJobs(st)...)
+	var again time.Duration
 	for _, m := range inv.scheduled() {
+		if inv.awaitsStartup(m) {
+			again = startupPeriod
+			continue
+		}
 		if m.checkReady(st) == nil && (m.node == nil || lifecycle.Connected(m.node)) {
 			jobs = append(jobs, job.Job{Queue: "back up " + m.node.GetId(), Due: inv.nextBackup(m), Run: func(ctx context.Context) error {
 				_, err := s.backUp(ctx, inv, m, occasion{dueOnly: true})
@@ -59,7 +64,7 @@ func (s *Scheduler) plan(st *state.State) ([]job.Job, time.Duration) {
 		}
 	}
 	slices.SortStableFunc(jobs, func(a, b job.Job) int { return a.Due.Compare(b.Due) })
-	return jobs, 0
+	return jobs, again
 }
 
 // schedule returns a source's schedule in the form that the timing rules of cluster backups take.
@@ -77,9 +82,9 @@ func (inv *inventory) nextBackup(s *source) time.Time {
 	if s.name == state.ImageBackups && status.GetFailures() == 0 && slices.ContainsFunc(inv.images, isNew) {
 		return time.Time{}
 	}
-	return backup.NextAttempt(&clusterpb.BackupSchedule{
+	return s.followUp(status, backup.NextAttempt(&clusterpb.BackupSchedule{
 		Spec: inv.schedule(s), LastSuccess: status.GetLastSuccess(), LastFailure: status.GetLastFailure(), Failures: status.GetFailures(),
-	})
+	}))
 }
 
 // nextRetry returns the zero time unless the last attempt has failed.

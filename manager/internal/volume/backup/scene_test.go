@@ -113,7 +113,7 @@ func (s *scene) locked(f func()) {
 }
 
 // report lets a node report new copies of volumes, each given as NAME or NAME=SCHEDULE. A name with dots is a
-// standalone volume.
+// standalone volume. The copies are too old for the extra backup of a new one.
 func (s *scene) report(nodeID string, volumes ...string) {
 	if _, ok := s.store.State().Node(nodeID); !ok {
 		s.propose(state.PutNode(&raftpb.PutNode{Id: nodeID, Role: clusterpb.NodeRole_NODE_ROLE_WORKER}))
@@ -123,7 +123,7 @@ func (s *scene) report(nodeID string, volumes ...string) {
 		name, schedule, _ := strings.Cut(v, "=")
 		list.Volumes = append(list.Volumes, &clusterpb.NodeVolume{
 			Spec:      &clusterpb.VolumeSpec{Name: name, Labels: map[string]string{"muster.backup": cmp.Or(schedule, "daily")}},
-			CreatedAt: timestamppb.Now(), UsedAt: timestamppb.Now(), Standalone: strings.Contains(name, "."),
+			CreatedAt: timestamppb.New(time.Now().Add(-followUpAge)), UsedAt: timestamppb.Now(), Standalone: strings.Contains(name, "."),
 		})
 	}
 	s.propose(state.ObserveNode(&raftpb.ObserveNode{Id: nodeID, Description: &clusterpb.NodeDescription{Hostname: nodeID}, Volumes: list}))

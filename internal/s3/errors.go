@@ -24,6 +24,13 @@ const (
 // Needs returns the remedy for a denied action.
 func Needs(action string) string { return "the access key needs the permission " + action }
 
+// IsDenied reports whether a server has rejected the access key. It reads the text, which is all that a manager forwards.
+func IsDenied(err error) bool {
+	return err != nil && strings.Contains(err.Error(), fmt.Sprint(statusText, http.StatusForbidden))
+}
+
+const statusText = " returned HTTP status "
+
 // responseError is an error response.
 type responseError struct {
 	host   string
@@ -36,7 +43,7 @@ type responseError struct {
 
 // Error implements error.
 func (r *responseError) Error() string {
-	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
+	s := fmt.Sprint(r.host, statusText, r.status)
 	if r.Code != "" {
 		s += ": " + oneLine(r.Code+": "+r.Message, 300)
 	}

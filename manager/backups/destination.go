@@ -69,24 +69,33 @@ func (b bucket) list(ctx context.Context, prefix string) (files []file, err erro
 			files = append(files, file{name, o.Size})
 		}
 	}
-	return files, err
+	return files, b.explain(err)
 }
 
 func (b bucket) has(ctx context.Context, name string) (bool, error) {
 	ctx, cancel := withTimeout(ctx, "the server", 0)
 	defer cancel()
 	objects, err := b.s3.List(ctx, b.prefix+name)
-	return slices.ContainsFunc(objects, func(o s3.Object) bool { return o.Key == b.prefix+name }), err
+	return slices.ContainsFunc(objects, func(o s3.Object) bool { return o.Key == b.prefix+name }), b.explain(err)
 }
 
 func (b bucket) put(ctx context.Context, name string, data []byte) error {
 	ctx, cancel := withTimeout(ctx, "the server", len(data))
 	defer cancel()
-	return b.s3.Put(ctx, b.prefix+name, data)
+	return b.explain(b.s3.Put(ctx, b.prefix+name, data))
 }
 
 func (b bucket) remove(ctx context.Context, name string) error {
 	ctx, cancel := withTimeout(ctx, "the server", 0)
 	defer cancel()
-	return b.s3.Delete(ctx, b.prefix+name)
+	return b.explain(b.s3.Delete(ctx, b.prefix+name))
+}
+
+// explain adds the remedy for a rejected access key.
+func (b bucket) explain(err error) error {
+	if !s3.IsDenied(err) {
+		return err
+	}
+	destination := strings.TrimSuffix("s3://"+b.s3.Name+"/"+b.prefix, "/")
+	return fmt.Errorf(`%w; to replace the key, export it and run "muster backup setup %s"`, err, destination)
 }

@@ -278,6 +278,7 @@ func (tx *tx) putBackupSpec(put *raftpb.PutBackupSpec) error {
 	}
 	c := shallow(old)
 	c.Backups, c.BackupRetention = nil, cmp.Or(put.GetRetention(), old.GetBackupRetention())
+	c.LastBackupRecipients = put.GetLastRecipients()
 	if next != nil {
 		c.Backups = &clusterpb.BackupSchedule{Version: tx.index, Spec: next}
 	}

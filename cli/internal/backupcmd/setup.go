@@ -49,7 +49,8 @@ func newSetupCommand(env *command.Env) *cobra.Command {
 			"all nodes mount. The command creates the backup key on this computer, waits for the first backups, and schedules weekly tests " +
 			"for the services that can start alone.\n\nThe bucket's access key, endpoint and region come from the options or the AWS_* variables. " +
 			"On a terminal, the command prompts for a missing access key.\n\n" +
-			"Repeating the command keeps the backup key and all settings that you omit. Without DESTINATION, it also keeps the access key.",
+			"Repeating the command keeps the backup key and all settings that you omit. Without DESTINATION, it also keeps the access key, " +
+			"unless the bucket rejects it. If the earlier backups have vanished, the command starts without them.",
 		Example: "  muster backup setup s3://acme-backups/prod\n  muster backup setup --schedule @hourly --keep-rules hourly=24,daily=14",
 		Args:    command.MaxArgs(1),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.run(cmd.Context(), cmd.Flags()) },
@@ -82,12 +83,16 @@ func (s *setup) run(ctx context.Context, fs *pflag.FlagSet) error {
 	if required := old == nil || fs.NArg() > 0; required && fs.Arg(0) == "" {
 		return command.Misusef("specify a destination: s3://BUCKET[/PREFIX], or a directory that all nodes mount")
 	}
-	accessKey, err := s.setDestination(ctx, c, next, fs.Arg(0))
+	destination := fs.Arg(0)
+	if destination == "" && s.replacesAccessKey(ctx, old) {
+		destination = old.GetDestination()
+	}
+	accessKey, err := s.setDestination(ctx, c, next, destination)
 	switch {
 	case err != nil:
 		return err
 	case old == nil:
-		err = backupkey.Ensure(s.env, c.GetId(), next)
+		err = backupkey.Ensure(s.env, c, next)
 	case moves(old, next) && !s.force:
 		return fmt.Errorf("the backups go to %s, which the cluster could no longer restore from: to switch anyway, add --force", location(old))
 	}
@@ -163,7 +168,7 @@ func (s *setup) apply(ctx context.Context, secrets controlpb.FileServiceClient, 
 		return err
 	}
 	if proto.Equal(old, next) {
-		return backupschedule.BackUpVolumes(ctx, s.env, false, nil)
+		return s.repeat(ctx, next)
 	}
 	if err = backupschedule.Set(ctx, s.env, next, true, false); err == nil {
 		return nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/cli/backupfile"
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/atomicfile"
 	"github.com/muster/muster/internal/contextdir"
 	"github.com/muster/muster/proto/backup"
@@ -49,15 +50,24 @@ func Stored(env *command.Env) map[string]string {
 	return recipients
 }
 
-// Ensure validates a schedule, and makes the cluster's stored key its recipient. It creates a missing key.
-func Ensure(env *command.Env, clusterID string, schedule *clusterpb.BackupSpec) error {
+// Ensure validates a cluster's new schedule, and sets its recipients: those of the last schedule, or else a key on this
+// computer. It reuses a stored key only if the cluster has never had a schedule, because a rotation may have replaced it.
+func Ensure(env *command.Env, c *clusterpb.Cluster, schedule *clusterpb.BackupSpec) error {
+	if schedule.Recipients = c.GetLastBackupRecipients(); len(schedule.GetRecipients()) > 0 {
+		fmt.Fprintln(env.Err, `Using the backup key of the last schedule. If it is lost, run "muster swarm backup schedule rotate-key".`)
+		return backup.ValidateSpec(schedule)
+	}
 	parent := contextdir.Find(env.Getenv)
 	key, err := age.GenerateX25519Identity()
 	if err != nil || parent == "" {
 		return cmp.Or(err, errors.New("there is no directory for the backup key: set HOME or MUSTER_CONTEXT_DIR"))
 	}
-	path := filepath.Join(parent, subdirectory, filepath.Base(clusterID+".key"))
+	path := filepath.Join(parent, subdirectory, filepath.Base(c.GetId()+".key"))
 	stored := Stored(env)[path]
+	if mayBeReplaced := c.GetBackupRetention() != nil || !feature.Releases.In(c); mayBeReplaced && stored != "" {
+		path = fmt.Sprintf("%s-%.8s.key", strings.TrimSuffix(path, ".key"), strings.TrimPrefix(key.Recipient().String(), "age1"))
+		stored = ""
+	}
 	schedule.Recipients = []string{cmp.Or(stored, key.Recipient().String())}
 	if err := backup.ValidateSpec(schedule); err != nil || stored != "" {
 		return err

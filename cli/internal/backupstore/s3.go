@@ -34,6 +34,8 @@ type Options struct {
 	keyFile string
 	// keyText is the access key that was last read. Standard input can be read only once.
 	keyText []byte
+	// hasDefaults is true once the server's unset options have their defaults.
+	hasDefaults bool
 }
 
 // AddServerFlags defines the flags that select an S3 server.
@@ -75,6 +77,8 @@ func (o *Options) connect(env *command.Env, destination string) (location, error
 		return location{}, err
 	}
 	key, err := o.key(env)
+	o.setDefaults(serverOf(env, key))
+	err = cmp.Or(err, backup.ValidateS3(&o.server, keyRemedy))
 	name, prefix, _ := backup.S3Location(destination)
 	return location{s3.Bucket{
 		Endpoint: o.server.GetS3Endpoint(), Region: o.server.GetS3Region(), VirtualHosted: o.server.GetS3VirtualHosted(), Name: name, Key: key,
@@ -172,17 +176,29 @@ func (o *Options) Discover(ctx context.Context, env *command.Env, destination st
 		}
 	}
 	key, err := o.key(env)
-	endpoint, region := key.Server()
-	endpoint = cmp.Or(endpoint, env.Getenv("AWS_ENDPOINT_URL_S3"), env.Getenv("AWS_ENDPOINT_URL"))
-	region = cmp.Or(region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))
-	s := &o.server
+	endpoint, region := serverOf(env, key)
 	if current.GetDestination() == destination {
 		endpoint, region = current.GetS3Endpoint(), current.GetS3Region()
-		s.S3VirtualHosted = s.GetS3VirtualHosted() || current.GetS3VirtualHosted()
+		o.server.S3VirtualHosted = o.server.GetS3VirtualHosted() || current.GetS3VirtualHosted()
 	}
-	s.S3Endpoint = cmp.Or(s.GetS3Endpoint(), endpoint)
-	s.S3Region = cmp.Or(s.GetS3Region(), region)
+	o.setDefaults(endpoint, region)
 	return err
+}
+
+// serverOf returns the server that the key file or else the environment specifies.
+func serverOf(env *command.Env, key s3.Key) (endpoint, region string) {
+	endpoint, region = key.Server()
+	return cmp.Or(endpoint, env.Getenv("AWS_ENDPOINT_URL_S3"), env.Getenv("AWS_ENDPOINT_URL")),
+		cmp.Or(region, env.Getenv("AWS_REGION"), env.Getenv("AWS_DEFAULT_REGION"))
+}
+
+// setDefaults completes the flags. Only the first call counts, because an empty endpoint selects Amazon S3.
+func (o *Options) setDefaults(endpoint, region string) {
+	if !o.hasDefaults {
+		o.server.S3Endpoint = cmp.Or(o.server.GetS3Endpoint(), endpoint)
+		o.server.S3Region = cmp.Or(o.server.GetS3Region(), region)
+	}
+	o.hasDefaults = true
 }
 
 // Verify checks that the access key is permanent, and can write, read, delete and list. It returns the backups at an S3 prefix.

@@ -1,10 +1,13 @@
 package data
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
@@ -137,5 +140,60 @@ func TestFirstBackupWaitsForItsService(t *testing.T) {
 		expect("slow", 2*time.Minute, 1)
 		expect("plain", 31*time.Minute, 2)
 		expect("slow", 0, 2)
+	})
+}
+
+func TestSetupRepairsAnEmptiedDestination(t *testing.T) {
+	for name, noticed := range map[string]bool{"noticed": true, "unnoticed": false} {
+		t.Run(name, func(t *testing.T) {
+			withRestores(t, 1, func(o *restoreOperator) {
+				o.must(os.RemoveAll(filepath.Join(o.WorkDir, "bucket")))
+				o.Repositories.Remove("")
+				o.fill("w1", "latest", "data", "wal")
+				if noticed {
+					o.muster("volume backups create data", 1, "are missing.*muster backup setup")
+				}
+				o.muster("backup setup", 0, "have vanished")
+				o.AwaitFindings("")
+				o.loseAll()
+				o.restoreCluster("--remove-unreachable bucket", 0, "")
+				o.expectDB("i1", "latest")
+			})
+		})
+	}
+}
+
+func TestSetupKeepsTheRotatedKey(t *testing.T) {
+	withUnprotectedStack(t, func(o *restoreOperator) {
+		o.Environment = map[string]string{"MUSTER_CONTEXT_DIR": o.T().TempDir()}
+		setup := "backup setup " + filepath.Join(o.WorkDir, "bucket")
+		o.do(setup, "swarm backup keygen new.key", "swarm backup schedule rotate-key -R new.key.pub")
+		const show = "swarm backup schedule show --format {{.Recipients}}"
+		rotated := o.muster(show, 0, "")
+		o.do("swarm backup schedule rm")
+		if out := o.muster(setup, 0, "key of the last schedule"); strings.Contains(out, "Replaced") || o.muster(show, 0, "") != rotated {
+			o.T().Errorf("the setup has not kept the recipients %s: %s", rotated, out)
+		}
+	})
+}
+
+func TestSetupReplacesARejectedAccessKey(t *testing.T) {
+	withUnprotectedStack(t, func(o *restoreOperator) {
+		endpoint, stop := serveBucket(o, "i1")
+		defer func() { _ = stop() }()
+		laptop := o.T().TempDir()
+		o.Environment = map[string]string{"MUSTER_CONTEXT_DIR": laptop, "AWS_ENDPOINT_URL": endpoint, "AWS_ACCESS_KEY_ID": "good", "AWS_SECRET_ACCESS_KEY": "s"}
+		o.do("backup setup s3://acme/prod")
+		key := filepath.Join(laptop, "backup-keys", o.State().Cluster().GetId()+".key")
+		o.Environment["AWS_ACCESS_KEY_ID"] = "good2"
+		o.muster("backup setup", 0, "keeps its access key")
+		spec := o.State().Cluster().GetBackups().GetSpec()
+		o.RunWithInput("m1", "AWS_ACCESS_KEY_ID=revoked\nAWS_SECRET_ACCESS_KEY=s\n", "secret update "+spec.GetS3Secret()+" -", 0, "")
+		o.muster("volume backups create shop_data", 1, `403.*run "muster backup setup s3://acme/prod"`)
+		o.muster("backup setup", 0, "Updating the access key")
+		if stored, _ := state.BackupSecret(o.State(), spec); !strings.Contains(string(stored), "good2") {
+			o.T().Errorf("the secret contains %q", stored)
+		}
+		o.muster("swarm backup inspect -i "+key+" s3://acme/prod", 0, o.State().Cluster().GetId())
 	})
 }

@@ -40,11 +40,11 @@ func planSchedule(st *state.State, r *backuppb.SetBackupScheduleRequest) (change
 	return change, nil, nil
 }
 
-// removesRecipient reports whether a former recipient may be missing from next. Of a removed schedule, the state has at
-// most a digest of the recipients, so only the same list proves that none is missing.
+// removesRecipient reports whether a former recipient may be missing from next. Of a schedule that was removed before
+// state format 7, the state has at most a digest of the recipients, so only the same list proves that none is missing.
 func removesRecipient(st *state.State, next *clusterpb.BackupSpec) bool {
-	if old := st.Cluster().GetBackups().GetSpec(); old != nil {
-		return slices.ContainsFunc(old.GetRecipients(), func(key string) bool { return !slices.Contains(next.GetRecipients(), key) })
+	if old := slices.Concat(st.Cluster().GetBackups().GetSpec().GetRecipients(), st.Cluster().GetLastBackupRecipients()); len(old) > 0 {
+		return slices.ContainsFunc(old, func(key string) bool { return !slices.Contains(next.GetRecipients(), key) })
 	}
 	same := false
 	for set := range state.BackupSets(st) {

@@ -19,6 +19,7 @@ import (
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -76,6 +77,10 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *backuppb.SetBackupSch
 			now := time.Now()
 			record := trackRetention(st.Cluster(), r, now)
 			change.GetPutBackupSpec().Retention = record
+			if r.GetSpec() == nil {
+				change.GetPutBackupSpec().LastRecipients = st.Cluster().GetBackups().GetSpec().GetRecipients()
+				change = format.Strip(st.Cluster(), change)
+			}
 			if w := retention.WaitOf(record, now); len(w) > 0 && r.GetSpec() != nil {
 				hazards = append(hazards, "the shorter retention "+w.Notice(retention.ApplyClusterCommand))
 			}

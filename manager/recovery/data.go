@@ -37,7 +37,7 @@ func (p *planner) planData() {
 		if len(volumes) > 0 {
 			p.add(state.PutVolumeRestores(volumes...))
 		}
-		if len(p.Preview.GetRestores()) > 0 {
+		if len(p.Preview.GetRestores()) > 0 || len(volumes) > 0 {
 			record = &clusterpb.DataRestore{Origin: p.Origin, OriginKey: p.OriginKey, Images: images}
 		}
 	}
@@ -116,16 +116,21 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 		v, _ := reverted.Volume(name)
 		_, recorded := state.BackupSet(p.state, name)
 		copies, line := state.VolumeCopies(p.state, name), volume.Describe(name, users[name])
+		hasKey := len(p.state.Secrets().GetBackupKey()) > 0
+		isCache := policies[name].GetBackupOff() && len(users[name]) > 0 && len(copies) == 1
 		switch {
-		case len(p.state.Secrets().GetBackupKey()) == 0 || !recorded && policies[name].GetBackupSchedule() == "":
+		case hasKey && isCache && !recorded: // its restore waits like any other, finds no backup, and lets it start empty
+			addLine(&p.Preview.Unprotected, line+" has no backup, and starts empty"+p.conditions(name, copies[0], absent))
+		case !hasKey || !recorded && policies[name].GetBackupSchedule() == "":
 			addLine(&p.Preview.Unprotected, line+" has no backup")
 			continue
 		case len(copies) > 1:
 			addLine(&p.Preview.Unprotected, fmt.Sprintf(`%s has %d separate copies: restore each with "muster volume backups restore --node NODE %s BACKUP"`, line, len(copies), name))
 			continue
+		default:
+			addLine(&p.Preview.Restores, line+p.conditions(name, copies[0], absent))
+			p.restored = append(p.restored, name)
 		}
-		addLine(&p.Preview.Restores, line+p.conditions(name, copies[0], absent))
-		p.restored = append(p.restored, name)
 		if !volume.Restoring(v) {
 			ids[lost[name]] = cmp.Or(ids[lost[name]], fmt.Sprintf("%019d%06d", p.Epoch, i))
 			items = append(items, &raftpb.PutVolumeRestores_Item{Spec: &clusterpb.VolumeSpec{Name: name}, From: v.GetRestore(), To: &clusterpb.VolumeRestore{

@@ -96,6 +96,8 @@ type step struct {
 	rank.Copy
 	name     string
 	warnings []string
+	// empty is true if the volume continues without data.
+	empty bool
 }
 
 // optionsHint returns a suffix for a message of the leader that suggests an option of a lower-level command.
@@ -125,6 +127,9 @@ func (r *restorer) run(ctx context.Context, target, ref string) error {
 		}
 		s, err := r.plan(ctx, v, name, ref)
 		switch {
+		case errors.Is(err, errNoCopy) && name != target && isLostCache(v):
+			steps = slices.Insert(steps, 0, r.planEmpty(name)) // first, because it may tie a service to the lost node
+			continue
 		case errors.Is(err, errNoCopy) && !rank.IsLost(v):
 			r.env.Warn(fmt.Sprintf("volume %s has no copy, and stays as it is", name))
 			continue
@@ -250,6 +255,10 @@ func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 }
 
 func (r *restorer) execute(ctx context.Context, s step) error {
+	if s.empty {
+		_, err := r.volumes.ChooseVolumeCopy(ctx, &controlpb.ChooseVolumeCopyRequest{Name: s.name, Empty: true})
+		return err
+	}
 	switch s.Kind {
 	case rank.Standby:
 		started, err := r.failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: s.Group})

@@ -197,3 +197,28 @@ func TestSetupReplacesARejectedAccessKey(t *testing.T) {
 		o.muster("swarm backup inspect -i "+key+" s3://acme/prod", 0, o.State().Cluster().GetId())
 	})
 }
+
+func TestCacheStartsEmptyAfterARecovery(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.do("volume create --label muster.backup=off scratch", "volume create --label muster.backup=off kept",
+			"service update -q --mount-add source=scratch,target=/c db", "service create -q --name other --mount source=kept,target=/d redis")
+		time.Sleep(time.Second)
+		o.do("volume backups create kept", "volume backups create data")
+		o.loseAll()
+		o.on = "i1"
+		o.muster("backup restore --yes -i key ./bucket", 0, "volume kept, as of.*Running or completed: db, other.*scratch .service db. has no backup, and starts empty")
+		o.expectContent("i1", "saved", "data", "wal")
+	})
+}
+
+func TestCacheDoesNotBlockTheRestoreOfAStack(t *testing.T) {
+	withUnprotectedStack(t, func(o *restoreOperator) {
+		o.do("volume update --backup off shop_files", "backup setup "+o.WorkDir)
+		o.PowerOff(o.Nodes["w1"])
+		time.Sleep(time.Minute)
+		o.muster("backup restore -y shop", 0, "Start shop_files empty")
+		o.awaitTaskOn("shop_web", "w2")
+		o.awaitTaskOn("shop_db", "w2")
+		o.expectContent("w2", "saved", "shop_data")
+	})
+}

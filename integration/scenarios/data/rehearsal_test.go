@@ -158,7 +158,8 @@ func TestRehearsalReportsFailures(t *testing.T) {
 	}{
 		"damaged backup": {func(o *restoreOperator) { o.Repositories.Damage("/wal") }, `Failed:\n  volume data: .*damaged.*service db: `},
 		"no backup": {func(o *restoreOperator) {
-			o.do("volume create --label muster.backup=off scratch", "service create -q --name cache --mount source=scratch,target=/d redis", "swarm backup schedule run")
+			o.do("swarm backup schedule set --volumes=false -R key.pub "+filepath.Join(o.WorkDir, "bucket"),
+				"service create -q --name cache --mount source=scratch,target=/d redis", "swarm backup schedule run")
 		}, `Running or completed: db\.\nNot restored:\n  volume scratch .*Failed:\n  service cache: `},
 		"the server exits": {func(o *restoreOperator) {
 			o.Script("redis", executortest.Behaviour{ExitAfter: 3 * time.Second, Exit: executor.Exit{Code: 1}})

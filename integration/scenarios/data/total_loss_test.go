@@ -57,13 +57,14 @@ func TestTotalLossNamesTheNextCommand(t *testing.T) {
 		o.loseAll()
 		out := o.restoreCluster("bucket", 0, `after node w1 is removed.*were taken at:\n  \w+: \S+ .*volume scratch \(service cache\) has no backup`)
 		o.expectBlocked("readers", "being restored")
+		o.expectBlocked("cache", "its volume scratch")
 		o.muster("service why db", 6, "node rm --force "+o.Nodes["w1"].ID)
 
 		_, next, _ := strings.Cut(out, "\n  muster ")
 		o.muster(next, 0, "volume data .service.* is now restored from its backup")
 		o.muster("volume backups restore --status", 0, "")
 		o.expectDB("i1", "saved")
-		o.expectBlocked("cache", "its volume scratch")
+		o.awaitTaskOn("cache", "i1")
 	})
 }
 

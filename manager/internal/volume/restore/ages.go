@@ -55,6 +55,8 @@ func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lin
 		switch recorded := state.VolumeBackupStatus(st, name).GetLastSuccess().GetAt(); {
 		case err == nil:
 			age = strings.TrimSuffix(describeAge(set[name].GetAt().AsTime(), now)+", "+verdict(set[name]), ", ")
+		case errs[i] == nil && c[name].startsEmpty(st, name):
+			age = startsEmptyReason
 		case errs[i] != nil && recorded != nil:
 			age = describeAge(recorded.AsTime(), now) + " or later; the repository could not be read"
 			note = recordedDoubt(st, name, now)

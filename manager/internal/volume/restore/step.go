@@ -47,6 +47,10 @@ func (s *Restorer) download(ctx context.Context, op operation) *raftpb.Change {
 			if err != nil {
 				return op.fail(errtext.Brief(err))
 			}
+			if v, _ := st.Volume(name); l.startsEmpty(st, name) && op.checkCurrent(st) == nil {
+				_ = s.cfg.Store.Propose(ctx, startEmpty(v)...) // the step is repeated for the remaining volumes, or after an error
+				return nil
+			}
 			c[name] = l
 		}
 		return op.selectBackups(st, c, time.Now())

@@ -64,8 +64,10 @@ func (s *Scope) restoredVolume(v *clusterpb.VolumeSpec) error {
 
 func filterSnapshots(f filter, r *nodepb.ListVolumeSnapshotsResponse) {
 	readable := func(name string) bool { return f.volume(access.ReadVolume, name) == nil }
-	keep(&r.Snapshots, func(v *nodepb.VolumeSnapshot) bool {
+	visible := func(v *nodepb.VolumeSnapshot) bool {
 		keep(&v.Group, readable)
 		return readable(v.GetVolume())
-	})
+	}
+	keep(&r.Snapshots, visible)
+	keep(&r.Replaced, visible)
 }

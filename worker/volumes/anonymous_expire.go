@@ -18,7 +18,8 @@ const (
 	maxSeries = 20
 )
 
-// RunAnonymous detects writes to the anonymous volumes of tasks, and deletes those that are due, until ctx is done.
+// RunAnonymous detects writes to the anonymous volumes of tasks, and deletes those that are due, until ctx is done. It
+// also expires the data that restores have replaced.
 func (l Local) RunAnonymous(ctx context.Context, log *slog.Logger) error {
 	a := l.Store.anonymous
 	l.Store.mu.Lock()
@@ -28,6 +29,7 @@ func (l Local) RunAnonymous(ctx context.Context, log *slog.Logger) error {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	watcher.Go(func() { a.watch(ctx) })
+	watcher.Go(func() { l.Store.runExpiry(ctx, log) })
 	for {
 		if remaining := a.expire(); !await(ctx, a.released, remaining > 0) {
 			return nil

@@ -2,15 +2,22 @@ package volumes
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/worker/volumes/internal/swap"
 )
 
-// install replaces the content of volumes with synced drafts; see [swap.Dir.Install]. It is the only such path. The
-// preconditions are called with the store locked.
+// install replaces the content of volumes with synced drafts; see [swap.Dir.Install]. It is the only such path, so it also
+// keeps the content that a restore replaces. The preconditions are called with the store locked.
 func (s *Store) install(ctx context.Context, r swap.Request, drafts map[string]directory, preconditions ...func() error) error {
+	old, err := s.prepareReplacement(ctx, r, slices.Sorted(maps.Keys(drafts)))
+	defer old.discard()
+	if err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := context.Cause(ctx); err != nil {
@@ -21,14 +28,31 @@ func (s *Store) install(ctx context.Context, r swap.Request, drafts map[string]d
 			return err
 		}
 	}
+	keep, err := old.renames(drafts)
+	if err != nil {
+		return err
+	}
+	r.Last = append(keep, r.Last...)
+	if r, err = s.withUndo(r, drafts); err != nil {
+		return err
+	}
+	if len(keep) > 0 {
+		defer s.replaced.Notify()
+	}
 	defer s.changed.Notify()
 	paths := make(map[string]string)
 	for name, next := range drafts {
 		s.cancelReaders(name)
+		delete(s.staging, captureKey{name, forBackup}) // an undo brings back files with old change times
+		delete(s.staging, captureKey{name, forStandby})
 		next.markInstalled()
 		paths[name] = string(next)
 	}
-	return s.swap.Install(r, paths, s.target)
+	if err := s.swap.Install(r, paths, s.target); err != nil {
+		return err
+	}
+	go s.sweep() // an undo has used up its snapshot
+	return nil
 }
 
 // checkInstall avoids building drafts that install would reject.

@@ -13,6 +13,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/replaced"
 	"github.com/muster/muster/internal/volume/restic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -49,6 +50,7 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 	defer unlock()
 	ready := make(map[string]download)
 	defer s.Store.keepDownloads(ready)
+	s.Store.makeRoom(names, s.Store.missingBytes(r))
 	for i, name := range names {
 		if s.Store.named(name).isRestoredBy(r.GetRestoreId()) {
 			continue
@@ -73,7 +75,7 @@ func (s BackupServer) RestoreVolumes(r *nodepb.RestoreVolumesRequest, stream nod
 	if r.GetDownloadOnly() {
 		return nil
 	}
-	if err := s.Store.installDownloads(ctx, ready, r.GetReplace()); err != nil {
+	if err := s.Store.installDownloads(ctx, ready, swap.Request{Replace: r.GetReplace(), RestoreID: r.GetRestoreId()}); err != nil {
 		return err
 	}
 	var installed []*clusterpb.NodeVolume
@@ -101,6 +103,23 @@ func restoredNames(r *nodepb.RestoreVolumesRequest) (names []string, err error) 
 	return names, nil
 }
 
+// missingBytes returns the space for the volumes of a request that have been neither downloaded nor installed.
+func (s *Store) missingBytes(r *nodepb.RestoreVolumesRequest) (total int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range r.GetVolumes() {
+		switch name := t.GetVolume().GetSpec().GetName(); {
+		case s.downloads[name].restoreID == r.GetRestoreId(), s.named(name).isRestoredBy(r.GetRestoreId()):
+		case r.GetFromSnapshot():
+			found, _ := s.findSnapshots([]string{name}, t.GetBackupId()) // the download reports the error
+			total += replaced.RestoreBytes(found...)
+		default:
+			total += t.GetDiskBytes()
+		}
+	}
+	return total
+}
+
 // download returns a draft with the content of a backup. An existing volume keeps its spec.
 func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequest, t *nodepb.RestoreVolumesRequest_Target, progress restic.Progress) (d download, err error) {
 	want := t.GetVolume().GetSpec()
@@ -120,7 +139,7 @@ func (s BackupServer) download(ctx context.Context, r *nodepb.RestoreVolumesRequ
 	}
 	fill := func(next directory) error {
 		if r.GetFromSnapshot() {
-			return s.Store.copySnapshot(ctx, want.GetName(), t.GetBackupId(), next)
+			return s.Store.fillInPlace(ctx, want.GetName(), t.GetBackupId(), next)
 		}
 		return s.fill(ctx, next, t, progress)
 	}
@@ -157,13 +176,13 @@ func (s BackupServer) fill(ctx context.Context, next directory, t *nodepb.Restor
 }
 
 // installDownloads installs all downloads and empties the map, or installs none.
-func (s *Store) installDownloads(ctx context.Context, ready map[string]download, replace bool) error {
+func (s *Store) installDownloads(ctx context.Context, ready map[string]download, request swap.Request) error {
 	drafts := make(map[string]directory)
 	for name, d := range ready {
 		Server{Store: s}.awaitRelease(ctx, name)
 		drafts[name] = d.dir
 	}
-	if err := s.install(ctx, swap.Request{Replace: replace}, drafts); err != nil {
+	if err := s.install(ctx, request, drafts); err != nil {
 		if errors.Is(err, swap.ErrUnfinished) { // the drafts now belong to the journal
 			clear(ready)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/replaced"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/worker/volumes/internal/swap"
@@ -28,12 +29,16 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 		_, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot())
 		return err
 	}
-	if err := hasSnapshots(); err != nil {
+	found, err := s.Store.findSnapshots(r.GetVolumes(), r.GetSnapshot())
+	if err != nil {
 		return nil, err
 	}
 	request := swap.Request{Replace: len(r.GetTargets()) == 0, Local: s.Standalone}
 	if err := s.Store.checkInstall(request, targets...); err != nil {
 		return nil, err
+	}
+	if request.Replace {
+		s.Store.makeRoom(targets, replaced.RestoreBytes(found...))
 	}
 	drafts := make(map[string]directory)
 	for i, source := range r.GetVolumes() {
@@ -41,7 +46,7 @@ func (s Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVolu
 		if err != nil {
 			return nil, err
 		}
-		defer s.Store.swap.Discard(string(next)) // contains the old content after a replacement
+		defer s.Store.swap.Discard(string(next))
 		drafts[targets[i]] = next
 	}
 	return &nodepb.RestoreVolumeSnapshotResponse{}, s.Store.install(ctx, request, drafts, hasSnapshots)
@@ -64,7 +69,12 @@ func (s Server) draftFromSnapshot(ctx context.Context, source, ref, target strin
 	if volume.IsExternal(want) {
 		return "", fmt.Errorf("volume %s is not on the node's disk: %w", target, errdefs.ErrFailedPrecondition)
 	}
-	fill := func(next directory) error { return s.Store.copySnapshot(ctx, source, ref, next) }
+	fill := func(next directory) error {
+		if source == target {
+			return s.Store.fillInPlace(ctx, source, ref, next)
+		}
+		return s.Store.copySnapshot(ctx, source, ref, next)
+	}
 	standalone := s.Store.named(source).isStandalone() || s.Standalone && source != target
 	return s.Store.draft(want, order.GetPolicy(), fill, markStandaloneIf(standalone), s.Store.sync)
 }

@@ -194,7 +194,7 @@ func (s Server) ImportVolume(stream nodepb.VolumeDataService_ImportVolumeServer)
 	if err != nil {
 		return err
 	}
-	defer s.Store.swap.Discard(string(next)) // contains the old content after a replacement
+	defer s.Store.swap.Discard(string(next))
 	request := swap.Request{Replace: r.GetReplace(), Local: s.Standalone}
 	if err := s.Store.install(stream.Context(), request, map[string]directory{want.GetName(): next}); err != nil {
 		return err

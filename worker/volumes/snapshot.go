@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"github.com/muster/muster/internal/volume/archive"
 	"github.com/muster/muster/internal/volume/held"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/replaced"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -49,6 +51,9 @@ func (s *Store) snapshots(name string) (list []*nodepb.VolumeSnapshot, err error
 		raw, err := os.ReadFile(filepath.Join(string(s.snapshotDir(name, d.Name())), snapshotFile))
 		if err != nil || (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(raw, v) != nil {
 			v = &nodepb.VolumeSnapshot{Name: d.Name(), Group: []string{name}} // the content is still usable
+			if info, err := d.Info(); err == nil && replaced.IsID(d.Name()) { // it must not expire early
+				v.CreatedAt = timestamppb.New(info.ModTime())
+			}
 		}
 		v.Id, v.Volume = d.Name(), name
 		v.Held = exists(filepath.Join(string(s.snapshotDir(name, d.Name())), heldFile))
@@ -191,10 +196,23 @@ func (s Server) ListVolumeSnapshots(_ context.Context, r *nodepb.ListVolumeSnaps
 		if err != nil {
 			return nil, err
 		}
-		resp.Snapshots = append(resp.Snapshots, list...)
+		for _, v := range list {
+			if replaced.IsID(v.GetId()) {
+				resp.Replaced = append(resp.Replaced, v)
+			} else {
+				resp.Snapshots = append(resp.Snapshots, v)
+			}
+		}
 	}
-	if r.GetName() != "" && len(resp.GetSnapshots()) == 0 && !exists(s.Store.named(r.GetName()).specFile()) {
+	if r.GetName() == "" {
+		return resp, nil
+	}
+	if len(resp.GetSnapshots())+len(resp.GetReplaced()) == 0 && !exists(s.Store.named(r.GetName()).specFile()) {
 		return nil, fmt.Errorf("the node has no volume %s: %w", r.GetName(), errdefs.ErrNotFound)
+	}
+	resp.SpareBytes = map[string]int64{"": math.MaxInt64}
+	if free, margin, ok := s.Store.room(); ok {
+		resp.SpareBytes[""] = free - margin
 	}
 	return resp, nil
 }

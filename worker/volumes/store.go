@@ -60,6 +60,7 @@ type Store struct {
 
 	devices, fills singleflight.Group // by volume; a server may take minutes to respond
 	changed        wait.Signal        // signals changes to the volumes or their users
+	replaced       wait.Signal        // signals that a restore may have left a snapshot
 
 	mu     sync.Mutex                       // guards claims, and the unmounting and removal of unclaimed volumes
 	orders map[string]*clusterpb.Volume     // nil outside a cluster
@@ -85,7 +86,7 @@ func Dir(stateDir string) string { return filepath.Join(stateDir, "volumes") }
 func New(dir string) *Store {
 	s := &Store{
 		Kernel: linux{}, Containers: func(string) []string { return nil }, Publish: func(*eventspb.Event) {},
-		dir: dir, swap: swap.New(dir), changed: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
+		dir: dir, swap: swap.New(dir), changed: wait.NewSignal(), replaced: wait.NewSignal(), listed: make(map[string]*clusterpb.NodeVolume),
 		locked: make(map[captureKey]bool), staging: make(map[captureKey]*mirror.Mirror), downloads: make(map[string]download),
 		unstaged: make(map[string]bool), Grants: grant.OpenLedger(filepath.Join(dir, waiversFile)), choices: loadChoices(dir),
 	}

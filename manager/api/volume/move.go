@@ -75,7 +75,8 @@ func (s *Server) checkSnapshots(ctx context.Context, names []string, discard boo
 		if source == nil {
 			continue
 		}
-		list, _ := s.snapshotsOn(ctx, source, name)
+		listed, _ := s.listOn(ctx, source, name)
+		list := listed.GetSnapshots()
 		if err := refuseHeld(s.Store.State(), list...); err != nil {
 			return err
 		}

@@ -114,17 +114,21 @@ func (s *Server) ListVolumeSnapshots(ctx context.Context, r *nodepb.ListVolumeSn
 // querySnapshots lists the snapshots that nodes have of a volume, or of all volumes.
 func (s *Server) querySnapshots(ctx context.Context, nodes []*clusterpb.Node, name string) *nodepb.ListVolumeSnapshotsResponse {
 	var (
-		resp    nodepb.ListVolumeSnapshotsResponse
+		resp    = nodepb.ListVolumeSnapshotsResponse{SpareBytes: make(map[string]int64)}
 		mu      sync.Mutex
 		queries errgroup.Group
 	)
 	queries.SetLimit(maxListings)
 	for _, n := range nodes {
 		queries.Go(func() error {
-			list, err := s.snapshotsOn(ctx, n, name)
+			own, err := s.listOn(ctx, n, name)
 			mu.Lock()
 			defer mu.Unlock()
-			resp.Snapshots = append(resp.Snapshots, list...)
+			resp.Snapshots = append(resp.Snapshots, own.GetSnapshots()...)
+			resp.Replaced = append(resp.Replaced, own.GetReplaced()...)
+			if spare, reported := own.GetSpareBytes()[""]; reported {
+				resp.SpareBytes[n.GetId()] = spare
+			}
 			if err != nil {
 				resp.Unreachable = append(resp.Unreachable, lifecycle.NodeName(n))
 			}
@@ -133,6 +137,7 @@ func (s *Server) querySnapshots(ctx context.Context, nodes []*clusterpb.Node, na
 	}
 	_ = queries.Wait() // the response has the failures
 	slices.SortStableFunc(resp.GetSnapshots(), policy.CompareSnapshots)
+	slices.SortStableFunc(resp.GetReplaced(), policy.CompareSnapshots)
 	slices.Sort(resp.GetUnreachable())
 	return &resp
 }
@@ -150,29 +155,29 @@ func nodesToList(st *state.State, r *nodepb.ListVolumeSnapshotsRequest) ([]*clus
 	return slices.DeleteFunc(slices.Collect(st.Nodes()), func(n *clusterpb.Node) bool { return len(n.GetVolumes()) == 0 }), nil
 }
 
-func (s *Server) snapshotsOn(ctx context.Context, n *clusterpb.Node, name string) (list []*nodepb.VolumeSnapshot, err error) {
+func (s *Server) listOn(ctx context.Context, n *clusterpb.Node, name string) (resp *nodepb.ListVolumeSnapshotsResponse, err error) {
 	if lifecycle.Down(n) {
 		return nil, errtext.Preconditionf("node %s is down", lifecycle.NodeName(n))
 	}
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	err = s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
-		resp, err := node.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name})
-		if list = resp.GetSnapshots(); errdefs.IsNotImplemented(err) || errdefs.IsNotFound(err) {
+		resp, err = node.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name})
+		if errdefs.IsNotImplemented(err) || errdefs.IsNotFound(err) {
 			return nil
 		}
 		return err
 	})
-	locate(list, n)
-	return list, err
+	locate(slices.Concat(resp.GetSnapshots(), resp.GetReplaced()), n)
+	return resp, err
 }
 
 func (s *Server) findSnapshot(ctx context.Context, n *clusterpb.Node, name, ref string) (*nodepb.VolumeSnapshot, error) {
-	list, err := s.snapshotsOn(ctx, n, name)
+	list, err := s.listOn(ctx, n, name)
 	if err != nil {
 		return nil, err
 	}
-	return policy.FindSnapshot(list, name, ref)
+	return policy.FindSnapshot(slices.Concat(list.GetSnapshots(), list.GetReplaced()), name, ref)
 }
 
 // RemoveVolumeSnapshot deletes a snapshot on its node.

@@ -1,6 +1,7 @@
 package swap
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,7 +25,8 @@ var ErrUnfinished = errors.New("only some of the volumes were replaced")
 type Rename struct {
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Inode identifies the directory to move. An exchange could otherwise not be repeated. RenameAll sets it.
+	// Inode identifies the directory to move. An exchange could otherwise not be repeated. RenameAll sets it, so the
+	// caller does only for a directory that an earlier rename of the group brings to From.
 	Inode uint64 `json:"inode"`
 }
 
@@ -62,7 +64,7 @@ func (d *Dir) RenameAll(renames []Rename) error {
 		if err := unix.Lstat(r.From, &st); err != nil {
 			return &os.PathError{Op: "stat", Path: r.From, Err: err}
 		}
-		renames[i].Inode = st.Ino
+		renames[i].Inode = cmp.Or(r.Inode, st.Ino)
 	}
 	if len(renames) == 1 { // it is atomic, and must work on a full disk
 		return errors.Join(applyAll(renames))

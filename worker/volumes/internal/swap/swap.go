@@ -47,6 +47,8 @@ type Request struct {
 	Local bool
 	// MoveID is set for a move or a failover.
 	MoveID string
+	// RestoreID is set for a restore that the managers have recorded.
+	RestoreID string
 	// First and Last are renames that precede and follow those of the drafts, in the same atomic step.
 	First, Last []Rename
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/restorewatch"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -24,7 +25,8 @@ func newBackupsRestoreCommand(env *command.Env) *cobra.Command {
 		Long: "Restore a volume, and the volumes that were captured together with it. Their tasks keep running during the download, and then restart with the restored data. " +
 			"If the volume's node is down or removed, the data goes to a node that can run the volume's services. " +
 			"If the newest backup is doubtful, as after a failed test, the command prompts for a backup, and a script must name one. " +
-			"The restore continues if this command is interrupted. If the restore fails, the volumes are unchanged.",
+			"The restore continues if this command is interrupted. If the restore fails, the volumes are unchanged. " +
+			"The replaced data is kept for a day, and the command prints how to bring it back.",
 		Args: command.MaxArgs(2),
 	}
 	r := &controlpb.StartRestoreRequest{}
@@ -78,10 +80,9 @@ func restoreBackup(ctx context.Context, env *command.Env, client controlpb.Resto
 			return err
 		}
 	}
-	if !r.GetForce() && r.GetNewName() == "" && env.AtTerminal() {
-		if err := confirmBackupRestore(ctx, env, client, r); err != nil {
-			return err
-		}
+	guide, err := previewBackupRestore(ctx, env, client, r)
+	if err != nil {
+		return err
 	}
 	resp, err := client.StartRestore(ctx, r)
 	if err != nil {
@@ -90,10 +91,15 @@ func restoreBackup(ctx context.Context, env *command.Env, client controlpb.Resto
 	for _, note := range resp.GetLosses() {
 		env.Warn(command.Printable(note))
 	}
-	if !detach && len(resp.GetVolumes()) > 0 {
-		if err := restorewatch.Follow(ctx, env, resp.GetVolumes()[0].GetRestore().GetId(), quiet); err != nil {
+	switch started := resp.GetVolumes(); {
+	case len(started) == 0:
+	case detach:
+		guide.PrintPending(started[0].GetRestore().GetId())
+	default:
+		if err := restorewatch.Follow(ctx, env, started[0].GetRestore().GetId(), quiet); err != nil {
 			return err
 		}
+		guide.Print(ctx)
 	}
 	for _, v := range resp.GetVolumes() {
 		fmt.Fprintln(env.Out, v.GetName())
@@ -101,15 +107,27 @@ func restoreBackup(ctx context.Context, env *command.Env, client controlpb.Resto
 	return nil
 }
 
-// confirmBackupRestore prompts if a restore gives up data. It then restricts the request to the backup and the node that
-// the user has seen.
-func confirmBackupRestore(ctx context.Context, env *command.Env, client controlpb.RestoreServiceClient, r *controlpb.StartRestoreRequest) error {
+// previewBackupRestore prints the warnings of a restore in place, and prompts on a terminal if it gives up data.
+func previewBackupRestore(ctx context.Context, env *command.Env, client controlpb.RestoreServiceClient, r *controlpb.StartRestoreRequest) (*undo.Guide, error) {
+	if r.GetNewName() != "" {
+		return undo.ForChoice(ctx, env), nil
+	}
 	dry := proto.CloneOf(r)
 	dry.DryRun = true
 	preview, err := client.StartRestore(ctx, dry)
-	if err != nil || len(preview.GetLosses()) == 0 {
-		return err
+	if err != nil {
+		return nil, err
 	}
+	guide := undo.ForBackup(ctx, env, preview.GetVolumes())
+	guide.Warn()
+	if r.GetForce() || !env.AtTerminal() || len(preview.GetLosses()) == 0 {
+		return guide, nil
+	}
+	return guide, confirmBackupRestore(ctx, env, preview, r)
+}
+
+// confirmBackupRestore prompts, and restricts the request to the backup and the node that the user has seen.
+func confirmBackupRestore(ctx context.Context, env *command.Env, preview *controlpb.StartRestoreResponse, r *controlpb.StartRestoreRequest) error {
 	for _, v := range preview.GetVolumes() {
 		if planned := v.GetRestore(); v.GetName() == r.GetName() {
 			fmt.Fprintf(env.Err, "Backup %s was taken %s. If it is restored:\n", human.ID(planned.GetBackupId(), false), human.Ago(planned.GetCapturedAt(), time.Now()))

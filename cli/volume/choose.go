@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/writer"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -33,6 +34,7 @@ func newChooseCommand(env *command.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		defer undo.ForChoice(cmd.Context(), env, args...).Print(cmd.Context())
 		for _, name := range args {
 			r.Name = name
 			if err := choose(cmd.Context(), env, volumes, r); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/flags"
@@ -31,6 +32,7 @@ type failoverOptions struct {
 type failoverGroup struct {
 	name    string
 	members []string
+	undo    *undo.Guide
 }
 
 func newFailoverCommand(env *command.Env) *cobra.Command {
@@ -155,7 +157,7 @@ func (o failoverOptions) plan(ctx context.Context, env *command.Env, failovers c
 			env.Warn(warning)
 		}
 		list.warnOfNewer(env, controlpb.ListedCopy_KIND_STANDBY)
-		groups = append(groups, failoverGroup{name, plan.GetNames()})
+		groups = append(groups, failoverGroup{name, plan.GetNames(), undo.ForChoice(ctx, env, plan.GetNames()...)})
 	}
 	return groups, errs
 }
@@ -167,6 +169,7 @@ func (o failoverOptions) await(ctx context.Context, env *command.Env, g failover
 		}
 	}
 	env.Warn(volumewatch.StandbyUsedUp(g.name))
+	g.undo.Print(ctx)
 	fmt.Fprintln(env.Out, strings.Join(g.members, "\n"))
 	return nil
 }

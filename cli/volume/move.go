@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
 	"github.com/muster/muster/convert/flags"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -58,6 +59,11 @@ func newMoveCommand(env *command.Env) *cobra.Command {
 }
 
 func move(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, r *controlpb.MoveVolumesRequest, detach, quiet bool) error {
+	if !r.GetDiscardSnapshots() {
+		if err := undo.ConfirmMove(ctx, env, r.GetNames()...); err != nil {
+			return err
+		}
+	}
 	resp, err := volumes.MoveVolumes(ctx, r)
 	if err != nil || detach {
 		return err

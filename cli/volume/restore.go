@@ -10,6 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumedata"
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -39,7 +40,7 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 	fs := cmd.Flags()
 	flags.Var(fs, "input", "i", "file to read (default standard input)", flags.Name, flags.Into(&input))
 	flags.Var(fs, "node", "", "node to restore on (default the node that has the volume)", flags.Name, flags.Into(&r.Node))
-	flags.On(fs, &r.Replace, "force", "f", "replace the contents of an existing volume")
+	flags.On(fs, &r.Replace, "force", "f", "replace the contents of an existing volume, which are kept for a day")
 	flags.On(fs, &r.HostOff, "host-off", "", hostOffUsage)
 	return cmd
 }
@@ -48,12 +49,28 @@ func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRe
 	if f, ok := in.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
 		return command.Misusef("standard input is a terminal: specify a file with --input, or pipe one in")
 	}
+	var guide *undo.Guide
 	if r.GetReplace() {
 		listCopies(ctx, env, r.GetName(), true).show(env)
+		guide = undo.ForWrite(ctx, env, r.GetNode(), fileSize(in), r.GetName())
+	}
+	if err := guide.Confirm(ctx); err != nil {
+		return err
 	}
 	if err := volumedata.Restore(ctx, env, r, &clusterpb.VolumeSpec{Name: r.GetName()}, in); err != nil {
 		return err
 	}
+	guide.Print(ctx)
 	fmt.Fprintln(env.Out, r.GetName())
 	return nil
+}
+
+// fileSize returns the size of an archive, or 0 if it is not a file.
+func fileSize(in io.Reader) int64 {
+	if f, ok := in.(*os.File); ok {
+		if info, err := f.Stat(); err == nil {
+			return info.Size()
+		}
+	}
+	return 0
 }

@@ -3,6 +3,7 @@ package volume
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -50,12 +51,12 @@ func callSnapshots[Request interface{ GetNode() string }, Response any](
 }
 
 // listSnapshots returns an error along with the list if a node did not respond.
-func listSnapshots(ctx context.Context, env *command.Env, name, node string) ([]*nodepb.VolumeSnapshot, error) {
+func listSnapshots(ctx context.Context, env *command.Env, name, node string) (*nodepb.ListVolumeSnapshotsResponse, error) {
 	resp, err := callSnapshots(ctx, env, snapshotClient.ListVolumeSnapshots, &nodepb.ListVolumeSnapshotsRequest{Name: name, Node: node})
 	if nodes := resp.GetUnreachable(); len(nodes) > 0 {
 		err = fmt.Errorf("cannot list the snapshots on node %s: it is down or does not respond", strings.Join(nodes, ", "))
 	}
-	return resp.GetSnapshots(), err
+	return resp, err
 }
 
 func findSnapshot(ctx context.Context, env *command.Env, name, node, ref string) (*nodepb.VolumeSnapshot, error) {
@@ -63,7 +64,7 @@ func findSnapshot(ctx context.Context, env *command.Env, name, node, ref string)
 		return nil, err
 	}
 	list, listErr := listSnapshots(ctx, env, name, node)
-	found, err := policy.FindSnapshot(list, name, ref)
+	found, err := policy.FindSnapshot(slices.Concat(list.GetSnapshots(), list.GetReplaced()), name, ref)
 	if err != nil && listErr != nil {
 		return nil, listErr
 	}

@@ -12,17 +12,23 @@ import (
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/filter"
+	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
 func newSnapshotListCommand(env *command.Env) *cobra.Command {
 	var node string
+	var replaced bool
 	cmd := noun.List[*command.Env, *nodepb.VolumeSnapshot]{
 		Connect: func() (*command.Env, error) { return env, nil },
 		Table:   snapshotTable,
 		Find: func(ctx context.Context, env *command.Env, args []string, _ filter.Values) ([]*nodepb.VolumeSnapshot, error) {
-			return listSnapshots(ctx, env, strings.Join(args, ""), node)
+			list, err := listSnapshots(ctx, env, strings.Join(args, ""), node)
+			if replaced {
+				return list.GetReplaced(), err
+			}
+			return list.GetSnapshots(), err
 		},
 		Rows: noun.Each(snapshotRow),
 	}.Command(env, &cobra.Command{
@@ -32,6 +38,7 @@ func newSnapshotListCommand(env *command.Env) *cobra.Command {
 		Args:    command.MaxArgs(1),
 	})
 	snapshotNodeFlag(cmd, &node)
+	flags.On(cmd.Flags(), &replaced, "replaced", "", "list the data that restores have replaced, which is kept for a day")
 	return cmd
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/restorewatch"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
@@ -33,7 +34,8 @@ func newSnapshotRestoreCommand(env *command.Env) *cobra.Command {
 		Use:   "restore [OPTIONS] VOLUME SNAPSHOT",
 		Short: "Return volumes to a snapshot, or create volumes from it",
 		Long: "Replace the contents of a volume, and of the volumes that were captured with it, with a snapshot. " +
-			"Their tasks are restarted; stop standalone containers first. With --to, create new volumes instead. All snapshots are kept.",
+			"Their tasks are restarted; stop standalone containers first. With --to, create new volumes instead. All snapshots are kept. " +
+			"The replaced data is kept for a day, and the command prints how to bring it back.",
 		Args: command.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args[0], args[1]) },
 	}
@@ -57,8 +59,11 @@ func (o snapshotRestore) run(ctx context.Context, env *command.Env, name, ref st
 	if err != nil {
 		return err
 	}
+	var guide *undo.Guide
 	if len(o.to) == 0 {
 		listCopies(ctx, env, name, true).show(env)
+		guide = undo.ForSnapshot(ctx, env, v.GetNodeId(), v.GetId(), r.GetVolumes()...)
+		guide.Warn()
 	}
 	action := fmt.Sprintf("The snapshot was taken %s. These volumes lose all later changes, and their tasks are restarted:", strings.ToLower(human.Ago(v.GetCreatedAt(), time.Now())))
 	if len(o.to) == 0 && !o.force && !env.Agreed(ctx, action, r.GetVolumes(), "Restore them?") {
@@ -71,6 +76,7 @@ func (o snapshotRestore) run(ctx context.Context, env *command.Env, name, ref st
 	if err != nil {
 		return err
 	}
+	guide.Print(ctx)
 	if resp.GetRestoreId() != "" {
 		volumewatch.AwaitServices(ctx, env, name)
 	}

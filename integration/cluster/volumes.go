@@ -27,6 +27,9 @@ func RecordContainer(n *Node, c *clusterpb.Task) { n.volumeStore.Load().Users.Re
 // SetFreezer gives a node's daemon a freezer. Call it before the node's first capture.
 func SetFreezer(n *Node, f volumes.Freezer) { n.volumeStore.Load().Freezer = f }
 
+// SetDiskReserve sets the free space that a node's copies of volumes must leave. Call it while the node copies none.
+func SetDiskReserve(n *Node, bytes int64) { n.volumeStore.Load().DiskReserve = bytes }
+
 // mountVolumes acquires the volumes of a single-container task.
 func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, hostname string) error {
 	t, err := spec.Expand(t, template.Node{Hostname: hostname})

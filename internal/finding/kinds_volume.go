@@ -57,7 +57,7 @@ var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	}},
 	{Cause: whypb.Cause_CAUSE_STANDBY_STALE, Title: "stale standby", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
 		"Remove the cause, or choose another node: muster volume update --standby NODE {volume}",
-		"If the volume's node or data is lost: muster volume failover {volume}",
+		"If the volume's node or data is lost: muster backup restore --lost {volume}",
 	}},
 	{Cause: whypb.Cause_CAUSE_FAILOVER_NOT_READY, Title: "automatic failover not ready", Verdict: waiting, Severity: SeverityWarning, Delay: time.Minute, Remedies: []string{
 		"Remove the cause, or change the settings; see which apply: muster volume inspect --pretty {volume}",

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/cli/internal/backupprogress"
 	"github.com/muster/muster/cli/internal/recovery"
 	"github.com/muster/muster/cli/internal/restorewatch"
+	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/convert/flags"
@@ -29,7 +30,10 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-var errNoCopy = errors.New("there is no standby, snapshot or backup")
+var (
+	errNoCopy       = errors.New("there is no standby, snapshot or backup")
+	errNotConfirmed = errors.New("not confirmed: nothing was changed; use --yes to skip the prompt")
+)
 
 // bareOption matches a message with an option that is not part of a quoted command.
 var bareOption = lazyregexp.New(`^([^"]|"[^"]*")* --[a-z]`)
@@ -42,12 +46,13 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 		Short: "Recover a volume, a stack or the cluster from the best copy",
 		Long: "List the standby, snapshots and backups of VOLUME, and restore the newest sound copy after a confirmation. " +
 			"A standby counts only if the volume is lost. A doubtful or superseded copy is used only if you name it as COPY. " +
-			"For STACK, restore its lost volumes, or all of them if none is lost.\n\n" +
+			"For STACK, restore its lost volumes, or all of them if none is lost. Replaced data is kept for a day, and the command prints how to bring it back.\n\n" +
+			"Use --lost in a runbook. It waits for a failover or restore in progress, recovers only what is still lost, and otherwise succeeds without a change.\n\n" +
 			"After the loss of all nodes, specify the DESTINATION of the backups and an empty server. The command installs muster there, " +
 			"restores the cluster with its data, removes the nodes that do not respond, and waits for the services. " +
 			"It finds the key if \"backup setup\" ran on this computer.\n\n" +
 			`"muster volume backups restore" and "muster swarm restore" have more options. To practice, use "muster swarm restore --rehearse".`,
-		Example: "  muster backup restore --dry-run shop\n  muster backup restore shop_db 1a2b3c4d\n" +
+		Example: "  muster backup restore --lost shop\n  muster backup restore --dry-run shop\n  muster backup restore shop_db 1a2b3c4d\n" +
 			"  muster backup restore s3://acme-backups/prod root@192.0.2.20",
 		Args: cobra.MatchAll(command.MinArgs(1), command.MaxArgs(2)),
 	}
@@ -55,6 +60,7 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 	cmd.Flags().AddFlagSet(clusterFlags)
 	flags.On(cmd.Flags(), &r.yes, "yes", "y", "do not prompt for confirmation")
 	flags.On(cmd.Flags(), &r.dryRun, "dry-run", "", "show the copies and the choice, without changing anything")
+	flags.On(cmd.Flags(), &r.lostOnly, "lost", "", "recover only lost volumes, and do nothing if there are none")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		var unused string
 		clusterFlags.VisitAll(func(f *pflag.Flag) {
@@ -62,10 +68,12 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 				unused = f.Name
 			}
 		})
-		switch {
+		switch isDestination := strings.ContainsAny(args[0], `/\`) || strings.HasSuffix(args[0], backup.FileSuffix); {
 		case slices.Contains(args, ""):
 			return command.Misusef("an argument is empty")
-		case strings.ContainsAny(args[0], `/\`) || strings.HasSuffix(args[0], backup.FileSuffix):
+		case isDestination && r.lostOnly:
+			return command.Misusef("--lost is only for a volume or a stack of a running cluster")
+		case isDestination:
 			return cluster.Run(cmd.Context(), env, args[0], args[1:], r.yes, r.dryRun)
 		case unused != "":
 			return command.Misusef("--%s is only for a restore of the cluster, from s3://BUCKET[/PREFIX] or a path", unused)
@@ -89,6 +97,7 @@ type restorer struct {
 	restores    controlpb.RestoreServiceClient
 	failovers   controlpb.FailoverServiceClient
 	yes, dryRun bool
+	lostOnly    bool
 }
 
 // step is the restore of a volume, and of the other volumes in its copy.
@@ -96,6 +105,7 @@ type step struct {
 	rank.Copy
 	name     string
 	warnings []string
+	undo     *undo.Guide
 	// empty is true if the volume continues without data.
 	empty bool
 }
@@ -109,15 +119,23 @@ func (s step) optionsHint(message string) string {
 	return fmt.Sprintf(` (for that option, use "muster volume %s")`, verbs[cmp.Or(s.Kind, rank.Backup)])
 }
 
-// run plans all steps before it starts the first.
 func (r *restorer) run(ctx context.Context, target, ref string) error {
+	if r.lostOnly {
+		return r.recoverLost(ctx, target, ref)
+	}
 	all, err := client.ListVolumes(ctx, r.volumes)
 	if err != nil {
 		return err
 	}
+	return r.restore(ctx, selectVolumes(all, target), target, ref)
+}
+
+// restore plans all steps before it starts the first. A lost volume without a copy does not hold up the others.
+func (r *restorer) restore(ctx context.Context, selected []*controlpb.VolumeView, target, ref string) error {
 	var steps []step
 	var covered []string
-	for _, v := range selectVolumes(all, target) {
+	var unrecoverable error
+	for _, v := range selected {
 		name := cmp.Or(nameOf(v), target)
 		switch inStack := name != target; {
 		case inStack && ref != "":
@@ -128,10 +146,15 @@ func (r *restorer) run(ctx context.Context, target, ref string) error {
 		s, err := r.plan(ctx, v, name, ref)
 		switch {
 		case errors.Is(err, errNoCopy) && name != target && isLostCache(v):
-			steps = slices.Insert(steps, 0, r.planEmpty(name)) // first, because it may tie a service to the lost node
+			s = r.planEmpty(name)
+			s.undo = undo.ForChoice(ctx, r.env, name)
+			steps = slices.Insert(steps, 0, s) // first, because it may tie a service to the lost node
 			continue
 		case errors.Is(err, errNoCopy) && !rank.IsLost(v):
 			r.env.Warn(fmt.Sprintf("volume %s has no copy, and stays as it is", name))
+			continue
+		case errors.Is(err, errNoCopy):
+			unrecoverable = errors.Join(unrecoverable, fmt.Errorf("cannot restore %s: %w", name, err))
 			continue
 		case err != nil:
 			return fmt.Errorf("cannot restore %s: %w%s", name, err, s.optionsHint(err.Error()))
@@ -145,17 +168,24 @@ func (r *restorer) run(ctx context.Context, target, ref string) error {
 		for _, warning := range s.warnings {
 			r.env.Warn(command.Printable(warning + s.optionsHint(warning)))
 		}
+		s.undo.Warn()
 	}
+	if len(steps) == 0 {
+		return cmp.Or(unrecoverable, fmt.Errorf("cannot restore %s: %w", target, errNoCopy))
+	}
+	return errors.Join(r.executeAll(ctx, steps), unrecoverable)
+}
+
+func (r *restorer) executeAll(ctx context.Context, steps []step) (err error) {
 	switch {
-	case len(steps) == 0:
-		return fmt.Errorf("cannot restore %s: %w", target, errNoCopy)
 	case r.dryRun:
 		return nil
 	case !r.yes && !r.env.Confirmed(ctx, "Restore?"):
-		return errors.New("not confirmed: nothing was changed; use --yes to skip the prompt")
+		return errNotConfirmed
 	}
 	for _, s := range steps {
 		err = errors.Join(err, r.execute(ctx, s))
+		s.undo.Print(ctx)
 	}
 	if err != nil {
 		return err
@@ -166,12 +196,17 @@ func (r *restorer) run(ctx context.Context, target, ref string) error {
 	return nil
 }
 
-// selectVolumes returns the named volume, or a stack's volumes to restore. A nil entry stands for a removed volume.
-func selectVolumes(all []*controlpb.VolumeView, target string) []*controlpb.VolumeView {
+// volumesOf returns the named volume, or else the volumes of the stack with that name.
+func volumesOf(all []*controlpb.VolumeView, target string) []*controlpb.VolumeView {
 	if i := slices.IndexFunc(all, func(v *controlpb.VolumeView) bool { return nameOf(v) == target }); i >= 0 {
 		return all[i : i+1]
 	}
-	members := slices.DeleteFunc(all, func(v *controlpb.VolumeView) bool { return stack.Of(v.GetVolume().GetSpec()) != target })
+	return slices.DeleteFunc(all, func(v *controlpb.VolumeView) bool { return stack.Of(v.GetVolume().GetSpec()) != target })
+}
+
+// selectVolumes returns the named volume, or a stack's volumes to restore. A nil entry stands for a removed volume.
+func selectVolumes(all []*controlpb.VolumeView, target string) []*controlpb.VolumeView {
+	members := volumesOf(all, target)
 	if len(members) == 0 {
 		return []*controlpb.VolumeView{nil}
 	}
@@ -240,6 +275,7 @@ func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 		plan, err := r.failovers.PlanFailover(ctx, &controlpb.PlanFailoverRequest{Name: s.name})
 		s.Group = plan.GetNames()
 		s.warnings = append(plan.GetWarnings(), volumewatch.StandbyUsedUp(s.name))
+		s.undo = undo.ForChoice(ctx, r.env, s.Group...)
 		return s, err
 	case rank.Backup:
 		plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, DryRun: true})
@@ -249,19 +285,26 @@ func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 			s.NodeID = v.GetRestore().GetNodeId()
 		}
 		s.warnings = plan.GetLosses()
+		s.undo = undo.ForBackup(ctx, r.env, plan.GetVolumes())
 		return s, err
 	}
+	s.undo = undo.ForSnapshot(ctx, r.env, s.NodeID, s.ID, s.Group...)
 	return s, nil
 }
 
 func (r *restorer) execute(ctx context.Context, s step) error {
+	if err := r.checkStillLost(ctx, s); err != nil {
+		return err
+	}
 	if s.empty {
 		_, err := r.volumes.ChooseVolumeCopy(ctx, &controlpb.ChooseVolumeCopyRequest{Name: s.name, Empty: true})
 		return err
 	}
 	switch s.Kind {
 	case rank.Standby:
-		started, err := r.failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: s.Group})
+		started, err := sendIfLost(r.lostOnly, func(ifLost bool) (*controlpb.StartFailoverResponse, error) {
+			return r.failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: s.Group, IfLost: ifLost})
+		})
 		if err != nil {
 			return err
 		}
@@ -273,7 +316,9 @@ func (r *restorer) execute(ctx context.Context, s step) error {
 		}
 		return restorewatch.Follow(ctx, r.env, started.GetRestoreId(), false)
 	}
-	started, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, Node: s.NodeID, Force: true})
+	started, err := sendIfLost(r.lostOnly, func(ifLost bool) (*controlpb.StartRestoreResponse, error) {
+		return r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, Node: s.NodeID, Force: true, IfLost: ifLost})
+	})
 	if len(started.GetVolumes()) == 0 {
 		return err
 	}

@@ -107,7 +107,7 @@ func snapshotNames(ctx context.Context, env *command.Env, args []string) ([]stri
 	if call.IsNoCluster(err) || call.IsOnWorker(err) {
 		r, err = standalonepb.NewStorageServiceClient(conn).ListVolumeSnapshots(ctx, request)
 	}
-	return each(r.GetSnapshots(), (*nodepb.VolumeSnapshot).GetName), err
+	return each(append(r.GetSnapshots(), r.GetReplaced()...), (*nodepb.VolumeSnapshot).GetName), err
 }
 
 func standbyIDs(ctx context.Context, env *command.Env, _ []string) ([]string, error) {

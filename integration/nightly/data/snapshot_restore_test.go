@@ -31,14 +31,24 @@ func TestSnapshotRestoreWithoutACluster(t *testing.T) {
 		t.Errorf("under a running container: %+v", r)
 	}
 	run("stop -t 0 db")
-	run("volume snapshot restore -f data s")
+	restored := n.Muster("volume", "snapshot", "restore", "-f", "data", "s")
 	run("start db")
 	if got := strings.TrimSpace(run("exec db cat /d/f /w/f")); got != "good\ngood" {
 		t.Errorf("the container reads %q", got)
 	}
+	_, undo, printed := strings.Cut(restored.Stderr, "To bring it back, run:\n  muster ")
+	if restored.Exit != 0 || !printed {
+		t.Fatalf("the restore: %+v, want an undo", restored)
+	}
+	run("stop -t 0 db")
+	run(undo, "--force")
+	run("start db")
+	if got := strings.TrimSpace(run("exec db cat /d/f /w/f")); got != "mistake\nmistake" {
+		t.Errorf("after the undo, the container reads %q", got)
+	}
 	run("rm -f db")
 	run("volume prune -af")
-	if got := run("volume snapshot ls -q"); got != "" {
+	if got := run("volume snapshot ls -q") + run("volume snapshot ls -q --replaced"); got != "" {
 		t.Errorf("snapshots of pruned volumes: %s", got)
 	}
 }

@@ -64,7 +64,7 @@ func TestProduction(t *testing.T) {
 
 	p.follow("--data milk") // no backup has this row
 	p.loseDatabaseServer()
-	p.follow("backup restore shop")
+	p.follow("backup restore --lost shop")
 	p.follow("node rm")
 
 	p.Reinstall()

@@ -41,10 +41,10 @@ func TestAdviceLeadsToNewestCopy(t *testing.T) {
 		o.Restart(o.Nodes["w2"])
 		time.Sleep(time.Minute)
 
-		const restore, copies = "muster volume backups restore data", `data \(backup, \S+ old, newest; standby on w2, \S+ old\)`
+		const restore, copies = "muster backup restore --lost data", `data \(backup, \S+ old, newest; standby on w2, \S+ old\)`
 		o.expectFindings(copies, "newest copy, without the later writes: "+restore+"; If it is permanently lost", "!volume failover")
 		o.expectDiagnosis("db", "later writes: "+restore+".*standby on node w2, from .* ago.*muster volume failover data")
-		r.muster("volume failover --node w1", 1, `backup \w+, from [^\n]*newest.*standby on node w2.*does not use the newest copy of volume data; to use it: `+restore+".*not confirmed")
+		r.muster("volume failover --node w1", 1, `backup \w+, from [^\n]*newest.*standby on node w2.*does not use the newest copy of volume data; to use it: muster volume backups restore data.*not confirmed`)
 		r.muster("volume backups restore data", 1, `backup \w+, from [^\n]*newest.*standby on node w2, from`)
 		r.muster("node rm --force w1", 0, copies+".*later writes: "+restore)
 		time.Sleep(time.Minute)
@@ -203,7 +203,7 @@ func TestRestoreNamesNodeWithSupersededCopy(t *testing.T) {
 		o.Eventually("w2 to be down", func() bool {
 			return scenario.NodeIn(o.State(), o.Nodes["w2"]).GetStatus().GetState() == clusterpb.NodeStatus_STATE_DOWN
 		})
-		o.muster("volume backups restore -f data", 1, `no node can take volume data, wal: w1 \(it has another copy, which --node w1 deletes\), m1`)
+		o.muster("volume backups restore -f data", 1, `no node can take volume data, wal: w1 \(it has another copy, which --node w1 replaces\), m1`)
 		o.do("volume backups restore -f --node w1 data")
 		o.expectDB("w1", "saved")
 	})

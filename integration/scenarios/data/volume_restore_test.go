@@ -102,7 +102,7 @@ func TestBackupIsRestoredInPlace(t *testing.T) {
 		o.do("volume backups create data")
 		o.fill("w1", "current", "data", "wal")
 		for line, want := range map[string]string{
-			"data":                "volume data on node w1 is deleted.*volume wal on node w1 is deleted.*--force",
+			"data":                "volume data on node w1 is replaced.*volume wal on node w1 is replaced.*--force",
 			"--to wal data":       "already a volume wal",
 			"-f --node m1 data":   "m1 .it is drained",
 			"-f data 0123456789a": "not among the backups",
@@ -168,7 +168,7 @@ func TestBackupIsRestoredAfterNodeLoss(t *testing.T) {
 		o.fill("w1", "newer", "data", "wal")
 		o.Isolate(o.Nodes["w1"])
 		o.expectBlocked("db", "")
-		o.expectDiagnosis("db", "muster volume backups restore data")
+		o.expectDiagnosis("db", "muster backup restore --lost data")
 		o.muster("volume backups restore data", 1, "on node w1, which may be newer")
 		o.do("volume backups restore -f data")
 		o.expectDB("w2", "saved")
@@ -204,7 +204,7 @@ func TestRestoreMentionsEarlierCopy(t *testing.T) {
 
 func TestRestoreMentionsOmittedVolumes(t *testing.T) {
 	withRestores(t, 1, func(o *restoreOperator) {
-		const note, noNote = "not in this backup", "is deleted: add --force"
+		const note, noNote = "not in this backup", "is replaced: add --force"
 		o.muster("volume backups restore data", 1, noNote)
 		o.do("service rm db")
 		time.Sleep(time.Minute)

@@ -106,6 +106,8 @@ const (
 
 	FencedAge = Gate(format.Seventh) // a removed node's copy counts as lost from the end of an extended lease
 
+	LostRestores = Gate(format.Seventh) // a user's restore that ends when the lost data returns
+
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 )
 

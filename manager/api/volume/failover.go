@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -53,6 +54,9 @@ func (s Failovers) PlanFailover(ctx context.Context, r *controlpb.PlanFailoverRe
 func (s Failovers) StartFailover(ctx context.Context, r *controlpb.StartFailoverRequest) (*controlpb.StartFailoverResponse, error) {
 	return once.Write[*controlpb.StartFailoverResponse]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
+			if r.GetIfLost() && !slices.ContainsFunc(r.GetNames(), func(name string) bool { return copies.Lost(st, name) }) {
+				return nil, errtext.Preconditionf("volume %s is not lost", cmp.Or(r.GetNames()...))
+			}
 			f, err := s.Volumes.planFailover(ctx, st, cmp.Or(r.GetNames()...), r.GetForce())
 			if err != nil {
 				return nil, err

@@ -84,7 +84,7 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 	case lost:
 		restore := fmt.Sprintf("If that node is permanently lost, remove it and then restore a backup: muster volume restore --node NODE %s < FILE", name)
 		if _, ok := state.BackupSet(c.state, name); ok {
-			restore = "If that node is permanently lost, restore the newest backup: muster volume backups restore " + name
+			restore = "If that node is permanently lost, restore the newest backup: muster backup restore --lost " + name
 		}
 		_, advice := standby.Survey(failover.At(c.state, c.now), []string{name}, "")
 		lines = []string{

@@ -39,6 +39,10 @@ var volumeActions = []action{
 	{"back up while the bucket fails", 1, homeIsOnline, (*operator).failBackup},
 	{"rehearse a restore", 2, canDeploy, func(o *operator) { o.rehearse(pick(o.rand, o.data.backups)) }},
 	{"restore a backup", 3, homeIsOnline, func(o *operator) { o.restoreBackup(pick(o.rand, o.data.backups), o.db.node()) }},
+	{"restore a backup and undo it", 3, func(o *operator) bool { return o.databaseCanRun() && homeIsOnline(o) && !isEmptied(o) }, (*operator).restoreAndUndo},
+	{"a runbook restores what is lost, but nothing is", 2, func(o *operator) bool { return homeIsOnline(o) && !isEmptied(o) }, func(o *operator) {
+		o.must("backup restore --lost --yes %s", pick(o.rand, volumes)) // without an offer, the ledger rejects any change
+	}},
 	{"restore a backup on another node", 10, canRestoreElsewhere, (*operator).restoreElsewhere},
 	{"a script empties the volumes", 3, func(o *operator) bool { return o.databaseCanRun() && !isEmptied(o) }, (*operator).emptyVolumes},
 	{"backups continue after an accident", 20, func(o *operator) bool { return isEmptied(o) && homeIsOnline(o) }, (*operator).backUpRepeatedly},

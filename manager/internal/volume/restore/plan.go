@@ -124,7 +124,7 @@ func holders(st *state.State, names ...string) (up, down []*clusterpb.Node) {
 // next returns the change that follows from the state alone, or nil.
 func (op operation) next(st *state.State) *raftpb.Change {
 	r := op.record()
-	if r.GetAutomatic() && r.GetPhase() < volume.RestoreInstalling {
+	if yields := r.GetAutomatic() || r.GetIfLost(); yields && r.GetPhase() < volume.RestoreInstalling {
 		if up, _ := holders(st, op.names()...); len(up) > 0 {
 			return op.enter(volume.RestoreCanceled, fmt.Sprintf("node %s has the data", lifecycle.NodeName(up[0])))
 		}
@@ -223,7 +223,7 @@ func place(st *state.State, names []string, now time.Time) ([]*clusterpb.Node, e
 		switch {
 		case !reachable(st, n):
 		case slices.ContainsFunc(names, func(name string) bool { return volume.HasData(volume.On(n, name)) }):
-			occupied = append(occupied, fmt.Sprintf("%s (it has another copy, which --node %[1]s deletes)", lifecycle.NodeName(n)))
+			occupied = append(occupied, fmt.Sprintf("%s (it has another copy, which --node %[1]s replaces)", lifecycle.NodeName(n)))
 		default:
 			candidates = append(candidates, n)
 		}

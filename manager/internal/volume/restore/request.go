@@ -10,11 +10,13 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/scheduler"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -37,8 +39,11 @@ func checkRequest(st *state.State, r *controlpb.StartRestoreRequest) error {
 	if v := volumeapi.Named(st, r.GetNewName()); v != nil && !isPlaceholder(v) {
 		return fmt.Errorf("there is already a volume %s: choose another name: %w", v.GetId(), errdefs.ErrAlreadyExists)
 	}
-	if copies := state.VolumeCopies(st, r.GetName()); len(copies) > 1 && r.GetBackup() == "" {
-		return errtext.Preconditionf(`%d nodes have a separate copy of volume %s: specify one of the backups that "muster volume backups ls %[2]s" lists`, len(copies), r.GetName())
+	if r.GetIfLost() && !copies.Lost(st, r.GetName()) {
+		return errtext.Preconditionf("volume %s is not lost", r.GetName())
+	}
+	if separate := state.VolumeCopies(st, r.GetName()); len(separate) > 1 && r.GetBackup() == "" {
+		return errtext.Preconditionf(`%d nodes have a separate copy of volume %s: specify one of the backups that "muster volume backups ls %[2]s" lists`, len(separate), r.GetName())
 	}
 	return nil
 }
@@ -71,9 +76,12 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 	for i, name := range names {
 		source, v := sources[i], volumeapi.Named(st, name)
 		up, _ := holders(st, name)
+		if r.GetIfLost() && len(up) > 0 {
+			return nil, nil, errtext.Preconditionf("the backup also replaces volume %s, which is not lost: to restore the whole group, omit --lost", name)
+		}
 		item := &raftpb.PutVolumeRestores_Item{Spec: &clusterpb.VolumeSpec{Name: name}, From: v.GetRestore(), To: &clusterpb.VolumeRestore{
 			Id: restoreID, Phase: volume.RestoreDownloading, Source: source, NodeId: target.GetId(),
-			Live: len(up) > 0, Replace: replace, Creates: v == nil || isPlaceholder(v),
+			Live: len(up) > 0, Replace: replace, Creates: v == nil || isPlaceholder(v), IfLost: r.GetIfLost() && feature.LostRestores.In(st.Cluster()),
 			AwaitsLease: !r.GetHostOff() && standby.IsLeased(st, name) && v.GetStandby().GetSource() != target.GetId(),
 		}}
 		c[source].assign(item.GetTo(), set[source])
@@ -130,10 +138,10 @@ func targetOf(st *state.State, names []string, ref, formerHost string, now time.
 	return n, nil
 }
 
-// lossesOf describes the copies of a volume that a restore to the target deletes or supersedes.
+// lossesOf describes the copies of a volume that a restore to the target replaces or supersedes.
 func lossesOf(st *state.State, name string, target *clusterpb.Node) (losses []string) {
 	if on := volume.On(target, name); on != nil && (volume.HasData(on) || !on.GetStandalone()) {
-		losses = append(losses, fmt.Sprintf("the content of volume %s on node %s is deleted", name, lifecycle.NodeName(target)))
+		losses = append(losses, fmt.Sprintf("the content of volume %s on node %s is replaced", name, lifecycle.NodeName(target)))
 	}
 	up, down := holders(st, name)
 	if slices.Contains(up, target) {

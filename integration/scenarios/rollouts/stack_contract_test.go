@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/worker/executor/executortest"
 )
 
 const afterAPI = "depends_on: [api]"
@@ -84,5 +85,21 @@ func TestProxyWithDataIsNotRolledBackForTheAPI(t *testing.T) {
 		s.deploy(exitPaused, next.file())
 		s.expectState("shop_api", scenario.Paused)
 		s.expectImages("shop_front", "front:2")
+	})
+}
+
+// TestSlowNeighborDoesNotHideABadVersion has an outgoing version that fails on the new schema, and an unrelated, longer rollout.
+func TestSlowNeighborDoesNotHideABadVersion(t *testing.T) {
+	file := func(tag, env string) string {
+		return layers{api: part{image: "api:" + tag, env: env}, migration: "job:" + tag}.file() +
+			"  admin: {image: 'admin:" + tag + "', deploy: {replicas: 6}, x-muster: {routes: ['host=admin.test,tls=off,port=80']}}\n"
+	}
+	withVisitedStack(t, "services: {other: {image: other}}", func(s visitedStack) {
+		s.Script("job:1", executortest.Behaviour{ExitAfter: time.Second})
+		s.Script("job:2", executortest.Behaviour{ExitAfter: time.Second})
+		s.deploy(0, file("1", "REQUIRES=shop_migrate"))
+		defer s.visit(100 * time.Millisecond)()
+		s.deploy(exitRolledBack, file("2", serverError))
+		s.expectImages("shop_api", "api:1", "api:1")
 	})
 }

@@ -54,10 +54,10 @@ func (d deploy) chooseTrial(own trial, r round) (trial, bool) {
 // withDeployBaseline compares the last server of a deploy with the responses from before that deploy, if its outgoing version
 // was failing. No other rollout is left to report that the site is down.
 func (d deploy) withDeployBaseline(own trial, beforeDeploy []response) trial {
-	isUnfinished := func(other *clusterpb.Service) bool {
-		return other.GetUpdate().GetState() != clusterpb.UpdateStatus_STATE_COMPLETED
+	isUnfinishedOrAccepted := func(other *clusterpb.Service) bool {
+		return other.GetUpdate().GetState() != clusterpb.UpdateStatus_STATE_COMPLETED || other.GetUpdate().GetIgnoreGuards()
 	}
-	if len(beforeDeploy) == 0 || own.overlapping || len(d.servers()) == 0 || slices.ContainsFunc(d.servers(), isUnfinished) {
+	if len(beforeDeploy) == 0 || own.overlapping || len(d.servers()) == 0 || slices.ContainsFunc(d.servers(), isUnfinishedOrAccepted) {
 		return own
 	}
 	if tail := tailOf(own.previous); 2*len(without(tail, response.isServed)) >= len(tail) {

@@ -179,8 +179,7 @@ func (d deploy) trialOn(r routeResponses, own trial) trial {
 	if m := d.migration(); !m.end.IsZero() {
 		migrated := r.record.migrated.refresh(during(all, period{m.end, d.firstStart()}, now), now)
 		if earlierOnes := outside(t.previous, period{m.start, now}, now); !stillWorks(migrated, earlierOnes) {
-			begun := filter(append(slices.Clip(d.servers()), d.svc), func(svc *clusterpb.Service) bool { return len(svc.GetUpdate().GetProgress()) > 0 })
-			t.previous, since = earlierOnes, later(since, d.replacedAt(begun))
+			t.previous, since = earlierOnes, later(since, d.replacedAt(d.begunOn(r.route)))
 		}
 	}
 	t.next = withoutNodeFaults(withoutBadVersions(r.byVersion, now.Sub(since)))
@@ -188,6 +187,15 @@ func (d deploy) trialOn(r routeResponses, own trial) trial {
 		t.next[i].rejected = one.rejected && now.Add(-one.age).After(matchedAt)
 	}
 	return t.undiluted(d.replacedAt([]*clusterpb.Service{d.svc}))
+}
+
+// begunOn returns the service, and the changed servers that have started a slot and are judged by a route too. The rollout may
+// complete before theirs, so waiting for any other server would leave the route unjudged.
+func (d deploy) begunOn(route string) []*clusterpb.Service {
+	return append(filter(d.servers(), func(svc *clusterpb.Service) bool {
+		own := routeName(svc)
+		return len(svc.GetUpdate().GetProgress()) > 0 && (own == "" || own == route)
+	}), d.svc)
 }
 
 // undiluted drops the requests from before the last outgoing task stopped, if the later ones raise a doubt. The good responses

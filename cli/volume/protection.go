@@ -27,7 +27,7 @@ func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]strin
 		{"standby", "node", policy.StandbyLabel, "node that keeps a copy for a failover, auto, or off"},
 		{"standby-interval", "duration", policy.IntervalLabel, "time between two refreshes of the standby (default 1m)"},
 		{"failover-after", "duration", policy.FailoverAfterLabel, "fail over when the volume's node has been lost for this long, giving up the latest writes, and move the volume in a drain or shutdown: at least 10s, or off (default off)"},
-		{"failover-max-age", "duration", policy.FailoverMaxAgeLabel, "longest span of writes that an automatic failover gives up (default 5m, or two intervals plus --failover-after if that is longer)"},
+		{"failover-max-age", "duration", policy.FailoverMaxAgeLabel, "longest span of writes that an automatic failover gives up (default 5m, or two intervals if that is longer; a --failover-after above 1m is added)"},
 		{"max-pause", "duration", policy.MaxPauseLabel, "longest time that a snapshot, backup or standby may freeze the writers (default 30s)"},
 	} {
 		kind := flags.Kind[string]{Name: f.kind, Parse: func(value string) (string, error) {

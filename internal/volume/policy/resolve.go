@@ -41,8 +41,21 @@ func Resolve(p *clusterpb.VolumeProtection, settings map[string]string, cluster 
 	resolveFailover(p, settings)
 }
 
-// defaultMaxAge applies without FailoverMaxAgeLabel, unless two intervals and the failover's delay are longer.
-const defaultMaxAge = 5 * time.Minute
+const (
+	// shortestDefaultAge is the lowest maximum age without FailoverMaxAgeLabel.
+	shortestDefaultAge = 5 * time.Minute
+	// longestIncludedDelay is the longest failover delay that leaves enough of the default age for a slow round.
+	longestIncludedDelay = time.Minute
+)
+
+// defaultMaxAge returns the maximum age without FailoverMaxAgeLabel. The age counts until the end of the delay.
+func defaultMaxAge(interval, delay time.Duration) time.Duration {
+	age := max(shortestDefaultAge, 2*interval)
+	if delay > longestIncludedDelay {
+		return age + delay
+	}
+	return age
+}
 
 // FailsOver reports whether labels request an automatic failover.
 func FailsOver(labels map[string]string) bool { return cmp.Or(labels[FailoverAfterLabel], Off) != Off }
@@ -52,7 +65,7 @@ func resolveFailover(p *clusterpb.VolumeProtection, settings map[string]string) 
 	interval := p.GetStandbyInterval().AsDuration()
 	switch {
 	case p.GetFailoverAfter() != nil && p.GetStandby() != "":
-		p.FailoverMaxAge = cmp.Or(p.GetFailoverMaxAge(), durationpb.New(max(defaultMaxAge, 2*interval+p.GetFailoverAfter().AsDuration())))
+		p.FailoverMaxAge = cmp.Or(p.GetFailoverMaxAge(), durationpb.New(defaultMaxAge(interval, p.GetFailoverAfter().AsDuration())))
 		if age := p.GetFailoverMaxAge().AsDuration(); age <= interval {
 			p.Problems = append(p.Problems, fmt.Sprintf("its standby is refreshed every %s, so it cannot stay younger than %s: "+
 				"raise --failover-max-age, or lower --standby-interval", interval, age))

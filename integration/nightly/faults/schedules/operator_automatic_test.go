@@ -26,10 +26,10 @@ func canArm(o *operator) bool {
 
 // arm enables the automatic failover until the result is called, so that the outages of other actions cause none.
 func (o *operator) arm() (disarm func()) {
-	o.must("volume update --failover-after %s data", failoverAfter)
+	o.must("volume update --failover-after %s --failover-max-age 15m data", failoverAfter) // the writers outlast a stopped daemon
 	time.Sleep(standbyInterval)
 	o.awaitRound(time.Now())
-	return func() { o.must("volume update --failover-after default data") }
+	return func() { o.must("volume update --failover-after default --failover-max-age default data") }
 }
 
 // returnInTime relies on the ledger, which rejects a server on another node.

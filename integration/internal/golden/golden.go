@@ -149,15 +149,21 @@ func Check(t *testing.T, release releases.Release) {
 	}
 }
 
+// scheduleQuery returns the index of the query that shows the backup schedule.
+func scheduleQuery(queries []goldenQuery) int {
+	return slices.IndexFunc(queries, func(q goldenQuery) bool { return slices.Contains(q.Args, "backup") })
+}
+
 // awaitNewBackup waits for the scheduled backup that a restore triggers. That backup changes the schedule's
 // LastSuccess field, so awaitNewBackup removes the field from the expected output in queries.
 func awaitNewBackup(t *testing.T, c *fleet.Fleet, n *nodes.Node, queries []goldenQuery) {
 	t.Helper()
-	q := queries[slices.IndexFunc(queries, func(q goldenQuery) bool { return slices.Contains(q.Args, "backup") })]
+	q := queries[scheduleQuery(queries)]
 	recorded := q.Output[0].(map[string]any)
 	c.Eventually("a backup after the restore", fleet.Converge, func() error {
 		now := parseOutput(n.MustMuster(q.Args...))[0].(map[string]any)
-		if now["LastSuccess"] == nil || contains(now["LastSuccess"], recorded["LastSuccess"], nil) == nil {
+		last, _ := now["LastSuccess"].(map[string]any)
+		if at, _ := last["At"].(string); at <= recorded["LastSuccess"].(map[string]any)["At"].(string) {
 			return fmt.Errorf("the schedule is %v", now)
 		}
 		return nil

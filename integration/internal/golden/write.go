@@ -327,6 +327,8 @@ func Write(t *testing.T, release releases.Release) {
 	contents.State, contents.Nodes = record(manager, goldenStateQueries), record(manager, goldenNodeQueries)
 	script(`muster swarm backup -R "$GOLDEN/backup.key.pub" "$GOLDEN/backup.age"`)
 	script(goldenBackupTests)
+	i := scheduleQuery(contents.State) // the second backup of orders has also backed up the cluster
+	contents.State[i].Output = parseOutput(manager.MustMuster(contents.State[i].Args...))
 	awaitPage(t, c, goldenPage{URL: "http://node1:8118", Body: "content that failed"})
 
 	worker.Stop()

@@ -79,6 +79,7 @@ func (f filter) volumeBackup(b *backuppb.VolumeBackup) bool {
 	hidden := func(name string) bool { return f.backups(access.ReadVolume, name) != nil }
 	if stored := b.GetBackup(); stored != nil {
 		stored.Group = slices.DeleteFunc(stored.GetGroup(), hidden)
+		stored.Application = nil // it names services, images and secrets
 	}
 	return !hidden(b.GetName())
 }

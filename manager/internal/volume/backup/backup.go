@@ -174,6 +174,9 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 		name := cmp.Or(r.GetResult().GetName(), r.GetProgress().GetName())
 		if t[name].GetResult() == nil && slices.ContainsFunc(members, func(m *source) bool { return m.name == name }) {
 			s.nodes.SetProgress(name, r.GetProgress())
+			if b := r.GetResult().GetBackup(); b != nil {
+				b.Application = nil // the caller may lack access to the services
+			}
 			t[name] = result{TransferUpdate: &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}}
 		}
 	}

@@ -222,3 +222,11 @@ func TestCacheDoesNotBlockTheRestoreOfAStack(t *testing.T) {
 		o.expectContent("w2", "saved", "shop_data")
 	})
 }
+
+// Until that backup, a recovery would bring back the data that the restore has replaced.
+func TestRestoredCopyIsBackedUpImmediately(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.muster("volume backups restore --force data", 0, "")
+		o.Within(15*time.Second, "a backup of the restored copy", func() bool { return len(o.Repositories.Backups("/data")) == 2 })
+	})
+}

@@ -29,7 +29,7 @@ func (inv *inventory) awaitsStartup(s *source) bool {
 	set, _ := state.BackupSet(inv.st, s.name)
 	series := s.series(inv.st)
 	isFirst := series.GetStatus() == nil && set.GetMissingIndex() <= series.GetIndex() // a missing backup clears the status
-	if !isNew || !isFirst {
+	if !isNew || !isFirst || inv.hasReceivedData(s) {
 		return false
 	}
 	if volume.On(s.node, s.name).GetStandalone() { // the state has no standalone containers
@@ -43,6 +43,15 @@ func (inv *inventory) awaitsStartup(s *source) bool {
 		}
 	}
 	return false
+}
+
+// hasReceivedData reports whether a restore or a failover has filled a copy. Its first backup is urgent, because a
+// recovery would otherwise find only the backups of the data that was given up.
+func (inv *inventory) hasReceivedData(s *source) bool {
+	v, _ := inv.st.Volume(s.name)
+	isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && v.GetRestore().GetNodeId() == s.node.GetId()
+	hasArrived := v.GetMove().GetPhase() == volume.Done && v.GetMove().GetTarget() == s.node.GetId()
+	return isRestored || hasArrived
 }
 
 func hasStarted(t *clusterpb.Task, n *clusterpb.Node, now time.Time) bool {

@@ -39,7 +39,7 @@ func TestFindingsRecommendTheBackupThatPassed(t *testing.T) {
 	withFailedTest(t, func(o *restoreOperator, passed string) {
 		o.PowerOff(o.Nodes["w1"])
 		time.Sleep(time.Minute)
-		o.expectDiagnosis("db", "later writes: muster volume backups restore data "+passed)
+		o.expectDiagnosis("db", "later writes: muster backup restore --lost data "+passed)
 	})
 }
 

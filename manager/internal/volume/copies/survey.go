@@ -89,6 +89,8 @@ func commands(st *state.State, best map[string]*controlpb.ListedCopy, node strin
 			others = append(others, fmt.Sprintf("%s (blocked: %s)", c.GetCommand(), c.GetObstacle()))
 		case c.GetKind() == kindStandby:
 			failovers = append(failovers, c.GetCommand())
+		case strings.Contains(c.GetCommand(), " --node "): // "backup restore" cannot select one of several separate copies
+			others = append(others, c.GetCommand())
 		default: // the data may have returned when the advice is read
 			others = append(others, strings.Replace(c.GetCommand(), "volume backups restore", "backup restore --lost", 1))
 		}

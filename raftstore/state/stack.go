@@ -144,13 +144,7 @@ func (tx *tx) changeStackObjects(c *raftpb.ChangeStack) error {
 		r.CreatedAt, r.Rollouts = now, tx.stackRollouts(stack.Present(old), r)
 		s.Revisions = stack.Append(s.GetRevisions(), r, tx.ServiceByName)
 	}
-	if present := stack.Present(s); present != nil && (c.GetSource() != nil || c.GetInputs() != nil) {
-		present = shallow(present)
-		present.Source = cmp.Or(c.GetSource(), present.GetSource())
-		present.Inputs = cmp.Or(c.GetInputs(), present.GetInputs())
-		s.Revisions = slices.Clone(s.GetRevisions())
-		s.Revisions[len(s.GetRevisions())-1] = present
-	}
+	replaceSource(s, c)
 	if c.GetRemove() {
 		s.Revisions = nil
 	}
@@ -162,6 +156,19 @@ func (tx *tx) changeStackObjects(c *raftpb.ChangeStack) error {
 	tx.sweepStack(s.GetId())
 	tx.resultID = strconv.FormatUint(stack.Present(s).GetNumber(), 10)
 	return nil
+}
+
+// replaceSource gives the present revision of s the source and the inputs of a change, if it has any. s may be modified.
+func replaceSource(s *clusterpb.Stack, c *raftpb.ChangeStack) {
+	present := stack.Present(s)
+	if present == nil || c.GetSource() == nil && c.GetInputs() == nil {
+		return
+	}
+	present = shallow(present)
+	present.Source = cmp.Or(c.GetSource(), present.GetSource())
+	present.Inputs = cmp.Or(c.GetInputs(), present.GetInputs())
+	s.Revisions = slices.Clone(s.GetRevisions())
+	s.Revisions[len(s.GetRevisions())-1] = present
 }
 
 // propagateStackFiles passes new content to the services. The "files" argument lists the secrets and configs that were

@@ -9,14 +9,17 @@ type Kind int
 const (
 	// Move is "volume move". It is also the kind of a nil move.
 	Move Kind = iota
-	// Manual is "volume failover", and Leased is the same for a source whose lease may be running.
+	// Manual is "volume failover".
 	Manual
+	// Leased is "volume failover" from a source whose lease may be running.
 	Leased
-	// Loss is the automatic failover from a source that is down, and Fault that from a connected one.
+	// Loss is the automatic failover from a source that is down.
 	Loss
+	// Fault is the automatic failover from a connected source.
 	Fault
-	// Drain and Shutdown are the planned failovers.
+	// Drain is the planned failover for a drain.
 	Drain
+	// Shutdown is the planned failover for a host's shutdown.
 	Shutdown
 )
 

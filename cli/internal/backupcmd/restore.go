@@ -287,6 +287,7 @@ func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 		s.warnings = plan.GetLosses()
 		s.undo = undo.ForBackup(ctx, r.env, plan.GetVolumes())
 		return s, err
+	case rank.Snapshot:
 	}
 	s.undo = undo.ForSnapshot(ctx, r.env, s.NodeID, s.ID, s.Group...)
 	return s, nil
@@ -315,6 +316,7 @@ func (r *restorer) execute(ctx context.Context, s step) error {
 			return err
 		}
 		return restorewatch.Follow(ctx, r.env, started.GetRestoreId(), false)
+	case rank.Backup:
 	}
 	started, err := sendIfLost(r.lostOnly, func(ifLost bool) (*controlpb.StartRestoreResponse, error) {
 		return r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, Node: s.NodeID, Force: true, IfLost: ifLost})

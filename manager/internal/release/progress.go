@@ -72,7 +72,8 @@ func describeTasks(p *controlpb.RevisionProgress, st *state.State, svc *clusterp
 	// A complete rollout keeps the tasks that differ only in their placement rules.
 	isComplete := rollout.IsOver(u.GetState()) && !p.GetFailed() && version.Same(target, rollout.Present(svc))
 	for t := range st.TasksOf(svc.GetId()) {
-		if state := t.GetStatus().GetState(); !lifecycle.Wanted(t) || state != lifecycle.Starting && state != lifecycle.Running {
+		hasStarted := t.GetStatus().GetState() == lifecycle.Starting || t.GetStatus().GetState() == lifecycle.Running
+		if !hasStarted || !lifecycle.Wanted(t) {
 			continue
 		}
 		own := &clusterpb.SpecRecord{Spec: &clusterpb.ServiceSpec{Task: t.GetSpec()}, Images: t.GetImages(), Files: t.GetFiles(), Ports: t.GetPorts()}

@@ -154,8 +154,11 @@ func (s *stack) checkSite(releases ...release) error {
 		}
 		body, err := io.ReadAll(response.Body)
 		response.Body.Close()
-		if err != nil || !slices.Contains(pages, string(body)) {
-			return fmt.Errorf("the site responds with %s %q (error: %v), want one of %q", response.Status, body, err, pages)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(pages, string(body)) {
+			return fmt.Errorf("the site responds with %s %q, want one of %q", response.Status, body, pages)
 		}
 	}
 	return nil

@@ -46,7 +46,8 @@ func reportHalfway(ctx context.Context, env *command.Env, name string, plan *con
 	if plan.GetUnchanged() { // the revision may have been complete for months
 		isRelevant = isIncomplete
 	}
-	if err != nil || !slices.ContainsFunc(r.GetProgress(), isRelevant) {
+	hasOneService := len(r.GetProgress())+len(removedServices(r)) < 2 // its error has the whole outcome
+	if err != nil || hasOneService || !slices.ContainsFunc(r.GetProgress(), isRelevant) {
 		return
 	}
 	isUndone := writeHalfway(env.Err, name, r)
@@ -54,6 +55,16 @@ func reportHalfway(ctx context.Context, env *command.Env, name string, plan *con
 	if !isUndone && checkLatest(r, name, plan.GetRevision()) == nil {
 		line(env.Err, "to undo the deploy, run %q", undoCommand(name, r))
 	}
+}
+
+// removedServices returns the names of the services that the current revision has pruned.
+func removedServices(r *controlpb.GetStackResponse) (names []string) {
+	for _, c := range stack.Present(r.GetStack().GetStack()).GetChanges() {
+		if c.GetAction() == stack.Remove && c.GetObject().GetKind() == stack.Service {
+			names = append(names, c.GetObject().GetName())
+		}
+	}
+	return names
 }
 
 // isTouched reports whether the current revision concerns a service.
@@ -74,11 +85,9 @@ func writeHalfway(w io.Writer, name string, r *controlpb.GetStackResponse) bool 
 		isUndone = isUndone && (isBack || !isTouched(p))
 		rows = append(rows, fmt.Sprintf("  %s\t%s%s", p.GetService(), versionsOf(p, view), remarksOn(p, isJob)))
 	}
-	for _, c := range stack.Present(r.GetStack().GetStack()).GetChanges() {
-		if c.GetAction() == stack.Remove && c.GetObject().GetKind() == stack.Service {
-			isUndone = false
-			rows = append(rows, "  "+c.GetObject().GetName()+"\tremoved")
-		}
+	for _, removed := range removedServices(r) {
+		isUndone = false
+		rows = append(rows, "  "+removed+"\tremoved")
 	}
 	if isUndone {
 		line(w, "stack %s runs its previous version:", name)

@@ -67,7 +67,7 @@ var topics = []struct {
 		"failover-not-ready":         "A volume could not [fail over](../guides/high-availability.md#automatic-failover) if its node were lost now.",
 		"restore-failed":             "The [restore](../guides/recovery.md#restore-a-volume) of a volume or of the images has failed, or waits for you.",
 		"retention-shortened":        "A [shorter retention](../guides/backups.md#keep-fewer-backups) will delete backups within a week.",
-		"staging-space-low":          "A node's disk will soon lack the space for the staging copies of backups and standbys.",
+		"staging-space-low":          "A node's disk will soon lack the space for the staging copies of backups and standbys. It is an error if they no longer fit.",
 		"standby-orphaned":           "A node keeps the standby of [another cluster](../guides/recovery.md#two-servers).",
 		"standby-stale":              "A round of a volume's [standby](../guides/high-availability.md#standby) is overdue, or the volume is on the standby's node.",
 		"volume-backup-failed":       "The last [backup](../guides/backups.md) of a volume or of the images has failed.",

@@ -329,8 +329,9 @@ func (o *operator) move() { o.moveTo(pick(o.rand, o.moveTargets())) }
 
 func (o *operator) moveTo(to *host) {
 	for name := range strings.FieldsSeq(o.muster("volume snapshot ls %s --format {{.Name}} data", o.nodeFlag()).Out) {
-		if strings.HasPrefix(name, "superseded-") { // it is held, which blocks a move
+		if shortID, ok := strings.CutPrefix(name, "superseded-"); ok { // it is held, which blocks a move
 			o.must("volume snapshot rm --force %s data %s", o.nodeFlag(), name)
+			maps.DeleteFunc(o.data.snapshots, func(id string, _ snapshot) bool { return strings.HasPrefix(id, shortID) })
 			o.giveUpCopiesOn(nil)
 		}
 	}

@@ -481,6 +481,234 @@ func (x *VolumeBackup) GetTestFailedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+type ListVolumeBackupFilesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// backup is a backup's name, its ID or a unique prefix of that.
+	Backup string `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
+	// path and recursive are as in node.v1.ListBackupFilesRequest.
+	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	Recursive     bool   `protobuf:"varint,4,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVolumeBackupFilesRequest) Reset() {
+	*x = ListVolumeBackupFilesRequest{}
+	mi := &file_backup_v1_volume_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVolumeBackupFilesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVolumeBackupFilesRequest) ProtoMessage() {}
+
+func (x *ListVolumeBackupFilesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_volume_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVolumeBackupFilesRequest.ProtoReflect.Descriptor instead.
+func (*ListVolumeBackupFilesRequest) Descriptor() ([]byte, []int) {
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ListVolumeBackupFilesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListVolumeBackupFilesRequest) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *ListVolumeBackupFilesRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ListVolumeBackupFilesRequest) GetRecursive() bool {
+	if x != nil {
+		return x.Recursive
+	}
+	return false
+}
+
+type ListVolumeBackupFilesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []*v1.BackupFile       `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListVolumeBackupFilesResponse) Reset() {
+	*x = ListVolumeBackupFilesResponse{}
+	mi := &file_backup_v1_volume_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListVolumeBackupFilesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListVolumeBackupFilesResponse) ProtoMessage() {}
+
+func (x *ListVolumeBackupFilesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_volume_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListVolumeBackupFilesResponse.ProtoReflect.Descriptor instead.
+func (*ListVolumeBackupFilesResponse) Descriptor() ([]byte, []int) {
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ListVolumeBackupFilesResponse) GetFiles() []*v1.BackupFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type ReadVolumeBackupFileRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// backup and path are as in ListVolumeBackupFilesRequest.
+	Backup        string `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
+	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadVolumeBackupFileRequest) Reset() {
+	*x = ReadVolumeBackupFileRequest{}
+	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadVolumeBackupFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadVolumeBackupFileRequest) ProtoMessage() {}
+
+func (x *ReadVolumeBackupFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadVolumeBackupFileRequest.ProtoReflect.Descriptor instead.
+func (*ReadVolumeBackupFileRequest) Descriptor() ([]byte, []int) {
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ReadVolumeBackupFileRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReadVolumeBackupFileRequest) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *ReadVolumeBackupFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+// ReadVolumeBackupFileResponse has file in the first message, and data in the later ones.
+type ReadVolumeBackupFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	File          *v1.BackupFile         `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadVolumeBackupFileResponse) Reset() {
+	*x = ReadVolumeBackupFileResponse{}
+	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadVolumeBackupFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadVolumeBackupFileResponse) ProtoMessage() {}
+
+func (x *ReadVolumeBackupFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadVolumeBackupFileResponse.ProtoReflect.Descriptor instead.
+func (*ReadVolumeBackupFileResponse) Descriptor() ([]byte, []int) {
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *ReadVolumeBackupFileResponse) GetFile() *v1.BackupFile {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+func (x *ReadVolumeBackupFileResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 type CheckVolumeBackupsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -490,7 +718,7 @@ type CheckVolumeBackupsRequest struct {
 
 func (x *CheckVolumeBackupsRequest) Reset() {
 	*x = CheckVolumeBackupsRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[8]
+	mi := &file_backup_v1_volume_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -502,7 +730,7 @@ func (x *CheckVolumeBackupsRequest) String() string {
 func (*CheckVolumeBackupsRequest) ProtoMessage() {}
 
 func (x *CheckVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[8]
+	mi := &file_backup_v1_volume_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -515,7 +743,7 @@ func (x *CheckVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckVolumeBackupsRequest.ProtoReflect.Descriptor instead.
 func (*CheckVolumeBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{8}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CheckVolumeBackupsRequest) GetName() string {
@@ -535,7 +763,7 @@ type CheckVolumeBackupsResponse struct {
 
 func (x *CheckVolumeBackupsResponse) Reset() {
 	*x = CheckVolumeBackupsResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[9]
+	mi := &file_backup_v1_volume_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -547,7 +775,7 @@ func (x *CheckVolumeBackupsResponse) String() string {
 func (*CheckVolumeBackupsResponse) ProtoMessage() {}
 
 func (x *CheckVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[9]
+	mi := &file_backup_v1_volume_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -560,7 +788,7 @@ func (x *CheckVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckVolumeBackupsResponse.ProtoReflect.Descriptor instead.
 func (*CheckVolumeBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{9}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CheckVolumeBackupsResponse) GetAttempt() *v11.BackupAttempt {
@@ -579,7 +807,7 @@ type AcceptVolumeBackupsRequest struct {
 
 func (x *AcceptVolumeBackupsRequest) Reset() {
 	*x = AcceptVolumeBackupsRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	mi := &file_backup_v1_volume_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -591,7 +819,7 @@ func (x *AcceptVolumeBackupsRequest) String() string {
 func (*AcceptVolumeBackupsRequest) ProtoMessage() {}
 
 func (x *AcceptVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[10]
+	mi := &file_backup_v1_volume_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -604,7 +832,7 @@ func (x *AcceptVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptVolumeBackupsRequest.ProtoReflect.Descriptor instead.
 func (*AcceptVolumeBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{10}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AcceptVolumeBackupsRequest) GetName() string {
@@ -614,17 +842,19 @@ func (x *AcceptVolumeBackupsRequest) GetName() string {
 	return ""
 }
 
-// AcceptVolumeBackupsResponse is sent for each drop that the request has accepted.
+// AcceptVolumeBackupsResponse is sent for each drop that the request has accepted, and once for the dismissed failures.
 type AcceptVolumeBackupsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Drop          *v11.BackupDrop        `protobuf:"bytes,1,opt,name=drop,proto3" json:"drop,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Drop  *v11.BackupDrop        `protobuf:"bytes,1,opt,name=drop,proto3" json:"drop,omitempty"`
+	// dismissed_failures counts the failed tests that no longer make the backups doubtful.
+	DismissedFailures uint32 `protobuf:"varint,2,opt,name=dismissed_failures,json=dismissedFailures,proto3" json:"dismissed_failures,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *AcceptVolumeBackupsResponse) Reset() {
 	*x = AcceptVolumeBackupsResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	mi := &file_backup_v1_volume_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -636,7 +866,7 @@ func (x *AcceptVolumeBackupsResponse) String() string {
 func (*AcceptVolumeBackupsResponse) ProtoMessage() {}
 
 func (x *AcceptVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[11]
+	mi := &file_backup_v1_volume_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -649,7 +879,7 @@ func (x *AcceptVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcceptVolumeBackupsResponse.ProtoReflect.Descriptor instead.
 func (*AcceptVolumeBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{11}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AcceptVolumeBackupsResponse) GetDrop() *v11.BackupDrop {
@@ -657,6 +887,13 @@ func (x *AcceptVolumeBackupsResponse) GetDrop() *v11.BackupDrop {
 		return x.Drop
 	}
 	return nil
+}
+
+func (x *AcceptVolumeBackupsResponse) GetDismissedFailures() uint32 {
+	if x != nil {
+		return x.DismissedFailures
+	}
+	return 0
 }
 
 type RemoveVolumeBackupsRequest struct {
@@ -674,7 +911,7 @@ type RemoveVolumeBackupsRequest struct {
 
 func (x *RemoveVolumeBackupsRequest) Reset() {
 	*x = RemoveVolumeBackupsRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[12]
+	mi := &file_backup_v1_volume_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +923,7 @@ func (x *RemoveVolumeBackupsRequest) String() string {
 func (*RemoveVolumeBackupsRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[12]
+	mi := &file_backup_v1_volume_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +936,7 @@ func (x *RemoveVolumeBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeBackupsRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{12}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RemoveVolumeBackupsRequest) GetName() string {
@@ -740,7 +977,7 @@ type RemoveVolumeBackupsResponse struct {
 
 func (x *RemoveVolumeBackupsResponse) Reset() {
 	*x = RemoveVolumeBackupsResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[13]
+	mi := &file_backup_v1_volume_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +989,7 @@ func (x *RemoveVolumeBackupsResponse) String() string {
 func (*RemoveVolumeBackupsResponse) ProtoMessage() {}
 
 func (x *RemoveVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[13]
+	mi := &file_backup_v1_volume_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +1002,7 @@ func (x *RemoveVolumeBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeBackupsResponse.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{13}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveVolumeBackupsResponse) GetId() string {
@@ -785,7 +1022,7 @@ type ApplyVolumeRetentionRequest struct {
 
 func (x *ApplyVolumeRetentionRequest) Reset() {
 	*x = ApplyVolumeRetentionRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[14]
+	mi := &file_backup_v1_volume_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -797,7 +1034,7 @@ func (x *ApplyVolumeRetentionRequest) String() string {
 func (*ApplyVolumeRetentionRequest) ProtoMessage() {}
 
 func (x *ApplyVolumeRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[14]
+	mi := &file_backup_v1_volume_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -810,7 +1047,7 @@ func (x *ApplyVolumeRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyVolumeRetentionRequest.ProtoReflect.Descriptor instead.
 func (*ApplyVolumeRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{14}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ApplyVolumeRetentionRequest) GetName() string {
@@ -830,7 +1067,7 @@ type ApplyVolumeRetentionResponse struct {
 
 func (x *ApplyVolumeRetentionResponse) Reset() {
 	*x = ApplyVolumeRetentionResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[15]
+	mi := &file_backup_v1_volume_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -842,7 +1079,7 @@ func (x *ApplyVolumeRetentionResponse) String() string {
 func (*ApplyVolumeRetentionResponse) ProtoMessage() {}
 
 func (x *ApplyVolumeRetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[15]
+	mi := &file_backup_v1_volume_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -855,7 +1092,7 @@ func (x *ApplyVolumeRetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyVolumeRetentionResponse.ProtoReflect.Descriptor instead.
 func (*ApplyVolumeRetentionResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{15}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ApplyVolumeRetentionResponse) GetName() string {
@@ -874,7 +1111,7 @@ type GetVolumeBackupKeyRequest struct {
 
 func (x *GetVolumeBackupKeyRequest) Reset() {
 	*x = GetVolumeBackupKeyRequest{}
-	mi := &file_backup_v1_volume_proto_msgTypes[16]
+	mi := &file_backup_v1_volume_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +1123,7 @@ func (x *GetVolumeBackupKeyRequest) String() string {
 func (*GetVolumeBackupKeyRequest) ProtoMessage() {}
 
 func (x *GetVolumeBackupKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[16]
+	mi := &file_backup_v1_volume_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +1136,7 @@ func (x *GetVolumeBackupKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeBackupKeyRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeBackupKeyRequest) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{16}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GetVolumeBackupKeyRequest) GetName() string {
@@ -920,7 +1157,7 @@ type GetVolumeBackupKeyResponse struct {
 
 func (x *GetVolumeBackupKeyResponse) Reset() {
 	*x = GetVolumeBackupKeyResponse{}
-	mi := &file_backup_v1_volume_proto_msgTypes[17]
+	mi := &file_backup_v1_volume_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -932,7 +1169,7 @@ func (x *GetVolumeBackupKeyResponse) String() string {
 func (*GetVolumeBackupKeyResponse) ProtoMessage() {}
 
 func (x *GetVolumeBackupKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_v1_volume_proto_msgTypes[17]
+	mi := &file_backup_v1_volume_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -945,7 +1182,7 @@ func (x *GetVolumeBackupKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeBackupKeyResponse.ProtoReflect.Descriptor instead.
 func (*GetVolumeBackupKeyResponse) Descriptor() ([]byte, []int) {
-	return file_backup_v1_volume_proto_rawDescGZIP(), []int{17}
+	return file_backup_v1_volume_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GetVolumeBackupKeyResponse) GetRepository() string {
@@ -996,15 +1233,30 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\areasons\x18\n" +
 	" \x03(\tR\areasons\x12@\n" +
 	"\x0etest_passed_at\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\ftestPassedAt\x12@\n" +
-	"\x0etest_failed_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\ftestFailedAt\"5\n" +
+	"\x0etest_failed_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\ftestFailedAt\"\x88\x01\n" +
+	"\x1cListVolumeBackupFilesRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x1c\n" +
+	"\x06backup\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06backup\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x1c\n" +
+	"\trecursive\x18\x04 \x01(\bR\trecursive\"J\n" +
+	"\x1dListVolumeBackupFilesResponse\x12)\n" +
+	"\x05files\x18\x01 \x03(\v2\x13.node.v1.BackupFileR\x05files\"i\n" +
+	"\x1bReadVolumeBackupFileRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x1c\n" +
+	"\x06backup\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06backup\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\"`\n" +
+	"\x1cReadVolumeBackupFileResponse\x12'\n" +
+	"\x04file\x18\x01 \x01(\v2\x13.node.v1.BackupFileR\x04file\x12\x17\n" +
+	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"5\n" +
 	"\x19CheckVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"Q\n" +
 	"\x1aCheckVolumeBackupsResponse\x123\n" +
 	"\aattempt\x18\x01 \x01(\v2\x19.cluster.v1.BackupAttemptR\aattempt\"6\n" +
 	"\x1aAcceptVolumeBackupsRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"I\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"x\n" +
 	"\x1bAcceptVolumeBackupsResponse\x12*\n" +
-	"\x04drop\x18\x01 \x01(\v2\x16.cluster.v1.BackupDropR\x04drop\"v\n" +
+	"\x04drop\x18\x01 \x01(\v2\x16.cluster.v1.BackupDropR\x04drop\x12-\n" +
+	"\x12dismissed_failures\x18\x02 \x01(\rR\x11dismissedFailures\"v\n" +
 	"\x1aRemoveVolumeBackupsRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x10\n" +
 	"\x03ids\x18\x02 \x03(\tR\x03ids\x12\x16\n" +
@@ -1022,12 +1274,17 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"repository\x18\x01 \x01(\tR\n" +
 	"repository\x12\x1f\n" +
-	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword2\xc5\b\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword2\xdc\n" +
+	"\n" +
 	"\x13VolumeBackupService\x12\x81\x01\n" +
 	"\x12CreateVolumeBackup\x12$.backup.v1.CreateVolumeBackupRequest\x1a%.backup.v1.CreateVolumeBackupResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume0\x01\x12\x7f\n" +
 	"\x10RunVolumeBackups\x12\".backup.v1.RunVolumeBackupsRequest\x1a#.backup.v1.RunVolumeBackupsResponse\" \xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x0emanage cluster0\x01\x12\x7f\n" +
-	"\x11ListVolumeBackups\x12#.backup.v1.ListVolumeBackupsRequest\x1a$.backup.v1.ListVolumeBackupsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume0\x01\x12\x81\x01\n" +
+	"\x11ListVolumeBackups\x12#.backup.v1.ListVolumeBackupsRequest\x1a$.backup.v1.ListVolumeBackupsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volume0\x01\x12\x8a\x01\n" +
+	"\x15ListVolumeBackupFiles\x12'.backup.v1.ListVolumeBackupFilesRequest\x1a(.backup.v1.ListVolumeBackupFilesResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"use volume0\x01\x12\x87\x01\n" +
+	"\x14ReadVolumeBackupFile\x12&.backup.v1.ReadVolumeBackupFileRequest\x1a'.backup.v1.ReadVolumeBackupFileResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"use volume0\x01\x12\x81\x01\n" +
 	"\x12CheckVolumeBackups\x12$.backup.v1.CheckVolumeBackupsRequest\x1a%.backup.v1.CheckVolumeBackupsResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume0\x01\x12\x84\x01\n" +
 	"\x13AcceptVolumeBackups\x12%.backup.v1.AcceptVolumeBackupsRequest\x1a&.backup.v1.AcceptVolumeBackupsResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
@@ -1051,70 +1308,81 @@ func file_backup_v1_volume_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_backup_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+	file_backup_v1_volume_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 	file_backup_v1_volume_proto_goTypes  = []any{
-		(*TransferUpdate)(nil),               // 0: backup.v1.TransferUpdate
-		(*CreateVolumeBackupRequest)(nil),    // 1: backup.v1.CreateVolumeBackupRequest
-		(*CreateVolumeBackupResponse)(nil),   // 2: backup.v1.CreateVolumeBackupResponse
-		(*RunVolumeBackupsRequest)(nil),      // 3: backup.v1.RunVolumeBackupsRequest
-		(*RunVolumeBackupsResponse)(nil),     // 4: backup.v1.RunVolumeBackupsResponse
-		(*ListVolumeBackupsRequest)(nil),     // 5: backup.v1.ListVolumeBackupsRequest
-		(*ListVolumeBackupsResponse)(nil),    // 6: backup.v1.ListVolumeBackupsResponse
-		(*VolumeBackup)(nil),                 // 7: backup.v1.VolumeBackup
-		(*CheckVolumeBackupsRequest)(nil),    // 8: backup.v1.CheckVolumeBackupsRequest
-		(*CheckVolumeBackupsResponse)(nil),   // 9: backup.v1.CheckVolumeBackupsResponse
-		(*AcceptVolumeBackupsRequest)(nil),   // 10: backup.v1.AcceptVolumeBackupsRequest
-		(*AcceptVolumeBackupsResponse)(nil),  // 11: backup.v1.AcceptVolumeBackupsResponse
-		(*RemoveVolumeBackupsRequest)(nil),   // 12: backup.v1.RemoveVolumeBackupsRequest
-		(*RemoveVolumeBackupsResponse)(nil),  // 13: backup.v1.RemoveVolumeBackupsResponse
-		(*ApplyVolumeRetentionRequest)(nil),  // 14: backup.v1.ApplyVolumeRetentionRequest
-		(*ApplyVolumeRetentionResponse)(nil), // 15: backup.v1.ApplyVolumeRetentionResponse
-		(*GetVolumeBackupKeyRequest)(nil),    // 16: backup.v1.GetVolumeBackupKeyRequest
-		(*GetVolumeBackupKeyResponse)(nil),   // 17: backup.v1.GetVolumeBackupKeyResponse
-		(*v1.RepositoryProgress)(nil),        // 18: node.v1.RepositoryProgress
-		(*v1.RepositoryResult)(nil),          // 19: node.v1.RepositoryResult
-		(*durationpb.Duration)(nil),          // 20: google.protobuf.Duration
-		(*v11.BackupDrop)(nil),               // 21: cluster.v1.BackupDrop
-		(*v1.RepositoryBackup)(nil),          // 22: node.v1.RepositoryBackup
-		(*timestamppb.Timestamp)(nil),        // 23: google.protobuf.Timestamp
-		(*v11.BackupAttempt)(nil),            // 24: cluster.v1.BackupAttempt
+		(*TransferUpdate)(nil),                // 0: backup.v1.TransferUpdate
+		(*CreateVolumeBackupRequest)(nil),     // 1: backup.v1.CreateVolumeBackupRequest
+		(*CreateVolumeBackupResponse)(nil),    // 2: backup.v1.CreateVolumeBackupResponse
+		(*RunVolumeBackupsRequest)(nil),       // 3: backup.v1.RunVolumeBackupsRequest
+		(*RunVolumeBackupsResponse)(nil),      // 4: backup.v1.RunVolumeBackupsResponse
+		(*ListVolumeBackupsRequest)(nil),      // 5: backup.v1.ListVolumeBackupsRequest
+		(*ListVolumeBackupsResponse)(nil),     // 6: backup.v1.ListVolumeBackupsResponse
+		(*VolumeBackup)(nil),                  // 7: backup.v1.VolumeBackup
+		(*ListVolumeBackupFilesRequest)(nil),  // 8: backup.v1.ListVolumeBackupFilesRequest
+		(*ListVolumeBackupFilesResponse)(nil), // 9: backup.v1.ListVolumeBackupFilesResponse
+		(*ReadVolumeBackupFileRequest)(nil),   // 10: backup.v1.ReadVolumeBackupFileRequest
+		(*ReadVolumeBackupFileResponse)(nil),  // 11: backup.v1.ReadVolumeBackupFileResponse
+		(*CheckVolumeBackupsRequest)(nil),     // 12: backup.v1.CheckVolumeBackupsRequest
+		(*CheckVolumeBackupsResponse)(nil),    // 13: backup.v1.CheckVolumeBackupsResponse
+		(*AcceptVolumeBackupsRequest)(nil),    // 14: backup.v1.AcceptVolumeBackupsRequest
+		(*AcceptVolumeBackupsResponse)(nil),   // 15: backup.v1.AcceptVolumeBackupsResponse
+		(*RemoveVolumeBackupsRequest)(nil),    // 16: backup.v1.RemoveVolumeBackupsRequest
+		(*RemoveVolumeBackupsResponse)(nil),   // 17: backup.v1.RemoveVolumeBackupsResponse
+		(*ApplyVolumeRetentionRequest)(nil),   // 18: backup.v1.ApplyVolumeRetentionRequest
+		(*ApplyVolumeRetentionResponse)(nil),  // 19: backup.v1.ApplyVolumeRetentionResponse
+		(*GetVolumeBackupKeyRequest)(nil),     // 20: backup.v1.GetVolumeBackupKeyRequest
+		(*GetVolumeBackupKeyResponse)(nil),    // 21: backup.v1.GetVolumeBackupKeyResponse
+		(*v1.RepositoryProgress)(nil),         // 22: node.v1.RepositoryProgress
+		(*v1.RepositoryResult)(nil),           // 23: node.v1.RepositoryResult
+		(*durationpb.Duration)(nil),           // 24: google.protobuf.Duration
+		(*v11.BackupDrop)(nil),                // 25: cluster.v1.BackupDrop
+		(*v1.RepositoryBackup)(nil),           // 26: node.v1.RepositoryBackup
+		(*timestamppb.Timestamp)(nil),         // 27: google.protobuf.Timestamp
+		(*v1.BackupFile)(nil),                 // 28: node.v1.BackupFile
+		(*v11.BackupAttempt)(nil),             // 29: cluster.v1.BackupAttempt
 	}
 )
 
 var file_backup_v1_volume_proto_depIdxs = []int32{
-	18, // 0: backup.v1.TransferUpdate.progress:type_name -> node.v1.RepositoryProgress
-	19, // 1: backup.v1.TransferUpdate.result:type_name -> node.v1.RepositoryResult
-	20, // 2: backup.v1.TransferUpdate.pause:type_name -> google.protobuf.Duration
-	21, // 3: backup.v1.TransferUpdate.drop:type_name -> cluster.v1.BackupDrop
+	22, // 0: backup.v1.TransferUpdate.progress:type_name -> node.v1.RepositoryProgress
+	23, // 1: backup.v1.TransferUpdate.result:type_name -> node.v1.RepositoryResult
+	24, // 2: backup.v1.TransferUpdate.pause:type_name -> google.protobuf.Duration
+	25, // 3: backup.v1.TransferUpdate.drop:type_name -> cluster.v1.BackupDrop
 	0,  // 4: backup.v1.CreateVolumeBackupResponse.update:type_name -> backup.v1.TransferUpdate
 	0,  // 5: backup.v1.RunVolumeBackupsResponse.update:type_name -> backup.v1.TransferUpdate
 	7,  // 6: backup.v1.ListVolumeBackupsResponse.backups:type_name -> backup.v1.VolumeBackup
-	22, // 7: backup.v1.VolumeBackup.backup:type_name -> node.v1.RepositoryBackup
-	23, // 8: backup.v1.VolumeBackup.test_passed_at:type_name -> google.protobuf.Timestamp
-	23, // 9: backup.v1.VolumeBackup.test_failed_at:type_name -> google.protobuf.Timestamp
-	24, // 10: backup.v1.CheckVolumeBackupsResponse.attempt:type_name -> cluster.v1.BackupAttempt
-	21, // 11: backup.v1.AcceptVolumeBackupsResponse.drop:type_name -> cluster.v1.BackupDrop
-	1,  // 12: backup.v1.VolumeBackupService.CreateVolumeBackup:input_type -> backup.v1.CreateVolumeBackupRequest
-	3,  // 13: backup.v1.VolumeBackupService.RunVolumeBackups:input_type -> backup.v1.RunVolumeBackupsRequest
-	5,  // 14: backup.v1.VolumeBackupService.ListVolumeBackups:input_type -> backup.v1.ListVolumeBackupsRequest
-	8,  // 15: backup.v1.VolumeBackupService.CheckVolumeBackups:input_type -> backup.v1.CheckVolumeBackupsRequest
-	10, // 16: backup.v1.VolumeBackupService.AcceptVolumeBackups:input_type -> backup.v1.AcceptVolumeBackupsRequest
-	12, // 17: backup.v1.VolumeBackupService.RemoveVolumeBackups:input_type -> backup.v1.RemoveVolumeBackupsRequest
-	14, // 18: backup.v1.VolumeBackupService.ApplyVolumeRetention:input_type -> backup.v1.ApplyVolumeRetentionRequest
-	16, // 19: backup.v1.VolumeBackupService.GetVolumeBackupKey:input_type -> backup.v1.GetVolumeBackupKeyRequest
-	2,  // 20: backup.v1.VolumeBackupService.CreateVolumeBackup:output_type -> backup.v1.CreateVolumeBackupResponse
-	4,  // 21: backup.v1.VolumeBackupService.RunVolumeBackups:output_type -> backup.v1.RunVolumeBackupsResponse
-	6,  // 22: backup.v1.VolumeBackupService.ListVolumeBackups:output_type -> backup.v1.ListVolumeBackupsResponse
-	9,  // 23: backup.v1.VolumeBackupService.CheckVolumeBackups:output_type -> backup.v1.CheckVolumeBackupsResponse
-	11, // 24: backup.v1.VolumeBackupService.AcceptVolumeBackups:output_type -> backup.v1.AcceptVolumeBackupsResponse
-	13, // 25: backup.v1.VolumeBackupService.RemoveVolumeBackups:output_type -> backup.v1.RemoveVolumeBackupsResponse
-	15, // 26: backup.v1.VolumeBackupService.ApplyVolumeRetention:output_type -> backup.v1.ApplyVolumeRetentionResponse
-	17, // 27: backup.v1.VolumeBackupService.GetVolumeBackupKey:output_type -> backup.v1.GetVolumeBackupKeyResponse
-	20, // [20:28] is the sub-list for method output_type
-	12, // [12:20] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	26, // 7: backup.v1.VolumeBackup.backup:type_name -> node.v1.RepositoryBackup
+	27, // 8: backup.v1.VolumeBackup.test_passed_at:type_name -> google.protobuf.Timestamp
+	27, // 9: backup.v1.VolumeBackup.test_failed_at:type_name -> google.protobuf.Timestamp
+	28, // 10: backup.v1.ListVolumeBackupFilesResponse.files:type_name -> node.v1.BackupFile
+	28, // 11: backup.v1.ReadVolumeBackupFileResponse.file:type_name -> node.v1.BackupFile
+	29, // 12: backup.v1.CheckVolumeBackupsResponse.attempt:type_name -> cluster.v1.BackupAttempt
+	25, // 13: backup.v1.AcceptVolumeBackupsResponse.drop:type_name -> cluster.v1.BackupDrop
+	1,  // 14: backup.v1.VolumeBackupService.CreateVolumeBackup:input_type -> backup.v1.CreateVolumeBackupRequest
+	3,  // 15: backup.v1.VolumeBackupService.RunVolumeBackups:input_type -> backup.v1.RunVolumeBackupsRequest
+	5,  // 16: backup.v1.VolumeBackupService.ListVolumeBackups:input_type -> backup.v1.ListVolumeBackupsRequest
+	8,  // 17: backup.v1.VolumeBackupService.ListVolumeBackupFiles:input_type -> backup.v1.ListVolumeBackupFilesRequest
+	10, // 18: backup.v1.VolumeBackupService.ReadVolumeBackupFile:input_type -> backup.v1.ReadVolumeBackupFileRequest
+	12, // 19: backup.v1.VolumeBackupService.CheckVolumeBackups:input_type -> backup.v1.CheckVolumeBackupsRequest
+	14, // 20: backup.v1.VolumeBackupService.AcceptVolumeBackups:input_type -> backup.v1.AcceptVolumeBackupsRequest
+	16, // 21: backup.v1.VolumeBackupService.RemoveVolumeBackups:input_type -> backup.v1.RemoveVolumeBackupsRequest
+	18, // 22: backup.v1.VolumeBackupService.ApplyVolumeRetention:input_type -> backup.v1.ApplyVolumeRetentionRequest
+	20, // 23: backup.v1.VolumeBackupService.GetVolumeBackupKey:input_type -> backup.v1.GetVolumeBackupKeyRequest
+	2,  // 24: backup.v1.VolumeBackupService.CreateVolumeBackup:output_type -> backup.v1.CreateVolumeBackupResponse
+	4,  // 25: backup.v1.VolumeBackupService.RunVolumeBackups:output_type -> backup.v1.RunVolumeBackupsResponse
+	6,  // 26: backup.v1.VolumeBackupService.ListVolumeBackups:output_type -> backup.v1.ListVolumeBackupsResponse
+	9,  // 27: backup.v1.VolumeBackupService.ListVolumeBackupFiles:output_type -> backup.v1.ListVolumeBackupFilesResponse
+	11, // 28: backup.v1.VolumeBackupService.ReadVolumeBackupFile:output_type -> backup.v1.ReadVolumeBackupFileResponse
+	13, // 29: backup.v1.VolumeBackupService.CheckVolumeBackups:output_type -> backup.v1.CheckVolumeBackupsResponse
+	15, // 30: backup.v1.VolumeBackupService.AcceptVolumeBackups:output_type -> backup.v1.AcceptVolumeBackupsResponse
+	17, // 31: backup.v1.VolumeBackupService.RemoveVolumeBackups:output_type -> backup.v1.RemoveVolumeBackupsResponse
+	19, // 32: backup.v1.VolumeBackupService.ApplyVolumeRetention:output_type -> backup.v1.ApplyVolumeRetentionResponse
+	21, // 33: backup.v1.VolumeBackupService.GetVolumeBackupKey:output_type -> backup.v1.GetVolumeBackupKeyResponse
+	24, // [24:34] is the sub-list for method output_type
+	14, // [14:24] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_backup_v1_volume_proto_init() }
@@ -1128,7 +1396,7 @@ func file_backup_v1_volume_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_v1_volume_proto_rawDesc), len(file_backup_v1_volume_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   18,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

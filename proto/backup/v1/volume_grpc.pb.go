@@ -20,14 +20,16 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	VolumeBackupService_CreateVolumeBackup_FullMethodName   = "/backup.v1.VolumeBackupService/CreateVolumeBackup"
-	VolumeBackupService_RunVolumeBackups_FullMethodName     = "/backup.v1.VolumeBackupService/RunVolumeBackups"
-	VolumeBackupService_ListVolumeBackups_FullMethodName    = "/backup.v1.VolumeBackupService/ListVolumeBackups"
-	VolumeBackupService_CheckVolumeBackups_FullMethodName   = "/backup.v1.VolumeBackupService/CheckVolumeBackups"
-	VolumeBackupService_AcceptVolumeBackups_FullMethodName  = "/backup.v1.VolumeBackupService/AcceptVolumeBackups"
-	VolumeBackupService_RemoveVolumeBackups_FullMethodName  = "/backup.v1.VolumeBackupService/RemoveVolumeBackups"
-	VolumeBackupService_ApplyVolumeRetention_FullMethodName = "/backup.v1.VolumeBackupService/ApplyVolumeRetention"
-	VolumeBackupService_GetVolumeBackupKey_FullMethodName   = "/backup.v1.VolumeBackupService/GetVolumeBackupKey"
+	VolumeBackupService_CreateVolumeBackup_FullMethodName    = "/backup.v1.VolumeBackupService/CreateVolumeBackup"
+	VolumeBackupService_RunVolumeBackups_FullMethodName      = "/backup.v1.VolumeBackupService/RunVolumeBackups"
+	VolumeBackupService_ListVolumeBackups_FullMethodName     = "/backup.v1.VolumeBackupService/ListVolumeBackups"
+	VolumeBackupService_ListVolumeBackupFiles_FullMethodName = "/backup.v1.VolumeBackupService/ListVolumeBackupFiles"
+	VolumeBackupService_ReadVolumeBackupFile_FullMethodName  = "/backup.v1.VolumeBackupService/ReadVolumeBackupFile"
+	VolumeBackupService_CheckVolumeBackups_FullMethodName    = "/backup.v1.VolumeBackupService/CheckVolumeBackups"
+	VolumeBackupService_AcceptVolumeBackups_FullMethodName   = "/backup.v1.VolumeBackupService/AcceptVolumeBackups"
+	VolumeBackupService_RemoveVolumeBackups_FullMethodName   = "/backup.v1.VolumeBackupService/RemoveVolumeBackups"
+	VolumeBackupService_ApplyVolumeRetention_FullMethodName  = "/backup.v1.VolumeBackupService/ApplyVolumeRetention"
+	VolumeBackupService_GetVolumeBackupKey_FullMethodName    = "/backup.v1.VolumeBackupService/GetVolumeBackupKey"
 )
 
 // VolumeBackupServiceClient is the client API for VolumeBackupService service.
@@ -43,9 +45,14 @@ type VolumeBackupServiceClient interface {
 	RunVolumeBackups(ctx context.Context, in *RunVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RunVolumeBackupsResponse], error)
 	// ListVolumeBackups lists the backups of a volume, oldest first, or the last backup of each volume.
 	ListVolumeBackups(ctx context.Context, in *ListVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListVolumeBackupsResponse], error)
+	// ListVolumeBackupFiles lists the entries below a path in a backup of a volume.
+	ListVolumeBackupFiles(ctx context.Context, in *ListVolumeBackupFilesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListVolumeBackupFilesResponse], error)
+	// ReadVolumeBackupFile streams a regular file from a backup of a volume, or a directory as a tar archive.
+	ReadVolumeBackupFile(ctx context.Context, in *ReadVolumeBackupFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadVolumeBackupFileResponse], error)
 	// CheckVolumeBackups reads and verifies all data of a repository, and records the result.
 	CheckVolumeBackups(ctx context.Context, in *CheckVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckVolumeBackupsResponse], error)
-	// AcceptVolumeBackups accepts the size of a volume's newest backup, so that the larger ones before it can expire.
+	// AcceptVolumeBackups accepts the size of a volume's newest backup, so that the larger ones before it can expire. It
+	// also dismisses the failures of backup tests that the volume no longer has.
 	AcceptVolumeBackups(ctx context.Context, in *AcceptVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AcceptVolumeBackupsResponse], error)
 	// RemoveVolumeBackups deletes backups.
 	RemoveVolumeBackups(ctx context.Context, in *RemoveVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveVolumeBackupsResponse], error)
@@ -120,9 +127,47 @@ func (c *volumeBackupServiceClient) ListVolumeBackups(ctx context.Context, in *L
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeBackupService_ListVolumeBackupsClient = grpc.ServerStreamingClient[ListVolumeBackupsResponse]
 
+func (c *volumeBackupServiceClient) ListVolumeBackupFiles(ctx context.Context, in *ListVolumeBackupFilesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListVolumeBackupFilesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[3], VolumeBackupService_ListVolumeBackupFiles_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ListVolumeBackupFilesRequest, ListVolumeBackupFilesResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeBackupService_ListVolumeBackupFilesClient = grpc.ServerStreamingClient[ListVolumeBackupFilesResponse]
+
+func (c *volumeBackupServiceClient) ReadVolumeBackupFile(ctx context.Context, in *ReadVolumeBackupFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadVolumeBackupFileResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[4], VolumeBackupService_ReadVolumeBackupFile_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReadVolumeBackupFileRequest, ReadVolumeBackupFileResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeBackupService_ReadVolumeBackupFileClient = grpc.ServerStreamingClient[ReadVolumeBackupFileResponse]
+
 func (c *volumeBackupServiceClient) CheckVolumeBackups(ctx context.Context, in *CheckVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CheckVolumeBackupsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[3], VolumeBackupService_CheckVolumeBackups_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[5], VolumeBackupService_CheckVolumeBackups_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +186,7 @@ type VolumeBackupService_CheckVolumeBackupsClient = grpc.ServerStreamingClient[C
 
 func (c *volumeBackupServiceClient) AcceptVolumeBackups(ctx context.Context, in *AcceptVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[AcceptVolumeBackupsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[4], VolumeBackupService_AcceptVolumeBackups_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[6], VolumeBackupService_AcceptVolumeBackups_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -160,7 +205,7 @@ type VolumeBackupService_AcceptVolumeBackupsClient = grpc.ServerStreamingClient[
 
 func (c *volumeBackupServiceClient) RemoveVolumeBackups(ctx context.Context, in *RemoveVolumeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RemoveVolumeBackupsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[5], VolumeBackupService_RemoveVolumeBackups_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[7], VolumeBackupService_RemoveVolumeBackups_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +224,7 @@ type VolumeBackupService_RemoveVolumeBackupsClient = grpc.ServerStreamingClient[
 
 func (c *volumeBackupServiceClient) ApplyVolumeRetention(ctx context.Context, in *ApplyVolumeRetentionRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ApplyVolumeRetentionResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[6], VolumeBackupService_ApplyVolumeRetention_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &VolumeBackupService_ServiceDesc.Streams[8], VolumeBackupService_ApplyVolumeRetention_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -219,9 +264,14 @@ type VolumeBackupServiceServer interface {
 	RunVolumeBackups(*RunVolumeBackupsRequest, grpc.ServerStreamingServer[RunVolumeBackupsResponse]) error
 	// ListVolumeBackups lists the backups of a volume, oldest first, or the last backup of each volume.
 	ListVolumeBackups(*ListVolumeBackupsRequest, grpc.ServerStreamingServer[ListVolumeBackupsResponse]) error
+	// ListVolumeBackupFiles lists the entries below a path in a backup of a volume.
+	ListVolumeBackupFiles(*ListVolumeBackupFilesRequest, grpc.ServerStreamingServer[ListVolumeBackupFilesResponse]) error
+	// ReadVolumeBackupFile streams a regular file from a backup of a volume, or a directory as a tar archive.
+	ReadVolumeBackupFile(*ReadVolumeBackupFileRequest, grpc.ServerStreamingServer[ReadVolumeBackupFileResponse]) error
 	// CheckVolumeBackups reads and verifies all data of a repository, and records the result.
 	CheckVolumeBackups(*CheckVolumeBackupsRequest, grpc.ServerStreamingServer[CheckVolumeBackupsResponse]) error
-	// AcceptVolumeBackups accepts the size of a volume's newest backup, so that the larger ones before it can expire.
+	// AcceptVolumeBackups accepts the size of a volume's newest backup, so that the larger ones before it can expire. It
+	// also dismisses the failures of backup tests that the volume no longer has.
 	AcceptVolumeBackups(*AcceptVolumeBackupsRequest, grpc.ServerStreamingServer[AcceptVolumeBackupsResponse]) error
 	// RemoveVolumeBackups deletes backups.
 	RemoveVolumeBackups(*RemoveVolumeBackupsRequest, grpc.ServerStreamingServer[RemoveVolumeBackupsResponse]) error
@@ -249,6 +299,14 @@ func (UnimplementedVolumeBackupServiceServer) RunVolumeBackups(*RunVolumeBackups
 
 func (UnimplementedVolumeBackupServiceServer) ListVolumeBackups(*ListVolumeBackupsRequest, grpc.ServerStreamingServer[ListVolumeBackupsResponse]) error {
 	return status.Error(codes.Unimplemented, "method ListVolumeBackups not implemented")
+}
+
+func (UnimplementedVolumeBackupServiceServer) ListVolumeBackupFiles(*ListVolumeBackupFilesRequest, grpc.ServerStreamingServer[ListVolumeBackupFilesResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListVolumeBackupFiles not implemented")
+}
+
+func (UnimplementedVolumeBackupServiceServer) ReadVolumeBackupFile(*ReadVolumeBackupFileRequest, grpc.ServerStreamingServer[ReadVolumeBackupFileResponse]) error {
+	return status.Error(codes.Unimplemented, "method ReadVolumeBackupFile not implemented")
 }
 
 func (UnimplementedVolumeBackupServiceServer) CheckVolumeBackups(*CheckVolumeBackupsRequest, grpc.ServerStreamingServer[CheckVolumeBackupsResponse]) error {
@@ -323,6 +381,28 @@ func _VolumeBackupService_ListVolumeBackups_Handler(srv interface{}, stream grpc
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type VolumeBackupService_ListVolumeBackupsServer = grpc.ServerStreamingServer[ListVolumeBackupsResponse]
+
+func _VolumeBackupService_ListVolumeBackupFiles_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListVolumeBackupFilesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(VolumeBackupServiceServer).ListVolumeBackupFiles(m, &grpc.GenericServerStream[ListVolumeBackupFilesRequest, ListVolumeBackupFilesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeBackupService_ListVolumeBackupFilesServer = grpc.ServerStreamingServer[ListVolumeBackupFilesResponse]
+
+func _VolumeBackupService_ReadVolumeBackupFile_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReadVolumeBackupFileRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(VolumeBackupServiceServer).ReadVolumeBackupFile(m, &grpc.GenericServerStream[ReadVolumeBackupFileRequest, ReadVolumeBackupFileResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type VolumeBackupService_ReadVolumeBackupFileServer = grpc.ServerStreamingServer[ReadVolumeBackupFileResponse]
 
 func _VolumeBackupService_CheckVolumeBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(CheckVolumeBackupsRequest)
@@ -412,6 +492,16 @@ var VolumeBackupService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ListVolumeBackups",
 			Handler:       _VolumeBackupService_ListVolumeBackups_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ListVolumeBackupFiles",
+			Handler:       _VolumeBackupService_ListVolumeBackupFiles_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReadVolumeBackupFile",
+			Handler:       _VolumeBackupService_ReadVolumeBackupFile_Handler,
 			ServerStreams: true,
 		},
 		{

@@ -11,6 +11,7 @@ import (
 	sync "sync"
 	unsafe "unsafe"
 
+	_ "github.com/muster/muster/proto/call/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
@@ -35,9 +36,15 @@ type BackupTestStatus struct {
 	// blocked_count counts those tests.
 	BlockedCount uint32 `protobuf:"varint,4,opt,name=blocked_count,json=blockedCount,proto3" json:"blocked_count,omitempty"`
 	// running is the test in progress. No backup is deleted from the repositories that it reads.
-	Running       *BackupTest `protobuf:"bytes,5,opt,name=running,proto3" json:"running,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Running *BackupTest `protobuf:"bytes,5,opt,name=running,proto3" json:"running,omitempty"`
+	// other_failures are the failures that preceded a verdict of another test, oldest first, and without their output. Each
+	// stays until its own test has run again, or a user has dismissed it.
+	OtherFailures []*BackupTest `protobuf:"bytes,6,rep,name=other_failures,json=otherFailures,proto3" json:"other_failures,omitempty"`
+	// dismissed_at is when a user last dismissed the failures. dismissed_volumes are the volumes of their captures.
+	DismissedAt      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=dismissed_at,json=dismissedAt,proto3" json:"dismissed_at,omitempty"`
+	DismissedVolumes []string               `protobuf:"bytes,8,rep,name=dismissed_volumes,json=dismissedVolumes,proto3" json:"dismissed_volumes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *BackupTestStatus) Reset() {
@@ -105,6 +112,27 @@ func (x *BackupTestStatus) GetRunning() *BackupTest {
 	return nil
 }
 
+func (x *BackupTestStatus) GetOtherFailures() []*BackupTest {
+	if x != nil {
+		return x.OtherFailures
+	}
+	return nil
+}
+
+func (x *BackupTestStatus) GetDismissedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DismissedAt
+	}
+	return nil
+}
+
+func (x *BackupTestStatus) GetDismissedVolumes() []string {
+	if x != nil {
+		return x.DismissedVolumes
+	}
+	return nil
+}
+
 // BackupTest is one run of a volume's service on a scratch copy of a backup.
 type BackupTest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -121,7 +149,9 @@ type BackupTest struct {
 	// err is the reason why the test has not passed.
 	Err string `protobuf:"bytes,7,opt,name=err,proto3" json:"err,omitempty"`
 	// output is the end of the command's output, or of the service's log if the service has failed.
-	Output        string `protobuf:"bytes,8,opt,name=output,proto3" json:"output,omitempty"`
+	Output string `protobuf:"bytes,8,opt,name=output,proto3" json:"output,omitempty"`
+	// command is the start of the test's command, or "ready" for a test without one.
+	Command       string `protobuf:"bytes,9,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -212,18 +242,28 @@ func (x *BackupTest) GetOutput() string {
 	return ""
 }
 
+func (x *BackupTest) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
 var File_cluster_v1_backuptest_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_backuptest_proto_rawDesc = "" +
 	"\n" +
 	"\x1bcluster/v1/backuptest.proto\x12\n" +
-	"cluster.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfb\x01\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb8\x03\n" +
 	"\x10BackupTestStatus\x12.\n" +
 	"\x06passed\x18\x01 \x01(\v2\x16.cluster.v1.BackupTestR\x06passed\x12.\n" +
 	"\x06failed\x18\x02 \x01(\v2\x16.cluster.v1.BackupTestR\x06failed\x120\n" +
 	"\ablocked\x18\x03 \x01(\v2\x16.cluster.v1.BackupTestR\ablocked\x12#\n" +
 	"\rblocked_count\x18\x04 \x01(\rR\fblockedCount\x120\n" +
-	"\arunning\x18\x05 \x01(\v2\x16.cluster.v1.BackupTestR\arunning\"\xf5\x02\n" +
+	"\arunning\x18\x05 \x01(\v2\x16.cluster.v1.BackupTestR\arunning\x12C\n" +
+	"\x0eother_failures\x18\x06 \x03(\v2\x16.cluster.v1.BackupTestB\x04\xe0\xf9\x18\aR\rotherFailures\x12C\n" +
+	"\fdismissed_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\vdismissedAt\x121\n" +
+	"\x11dismissed_volumes\x18\b \x03(\tB\x04\xe0\xf9\x18\aR\x10dismissedVolumes\"\x95\x03\n" +
 	"\n" +
 	"BackupTest\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
@@ -235,7 +275,8 @@ const file_cluster_v1_backuptest_proto_rawDesc = "" +
 	"capturedAt\x12\x1a\n" +
 	"\bsettings\x18\x06 \x01(\tR\bsettings\x12\x10\n" +
 	"\x03err\x18\a \x01(\tR\x03err\x12\x16\n" +
-	"\x06output\x18\b \x01(\tR\x06output\x1a<\n" +
+	"\x06output\x18\b \x01(\tR\x06output\x12\x1e\n" +
+	"\acommand\x18\t \x01(\tB\x04\xe0\xf9\x18\aR\acommand\x1a<\n" +
 	"\x0eBackupIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x9f\x01\n" +
@@ -270,14 +311,16 @@ var file_cluster_v1_backuptest_proto_depIdxs = []int32{
 	1, // 1: cluster.v1.BackupTestStatus.failed:type_name -> cluster.v1.BackupTest
 	1, // 2: cluster.v1.BackupTestStatus.blocked:type_name -> cluster.v1.BackupTest
 	1, // 3: cluster.v1.BackupTestStatus.running:type_name -> cluster.v1.BackupTest
-	3, // 4: cluster.v1.BackupTest.at:type_name -> google.protobuf.Timestamp
-	2, // 5: cluster.v1.BackupTest.backup_ids:type_name -> cluster.v1.BackupTest.BackupIdsEntry
-	3, // 6: cluster.v1.BackupTest.captured_at:type_name -> google.protobuf.Timestamp
-	7, // [7:7] is the sub-list for method output_type
-	7, // [7:7] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	1, // 4: cluster.v1.BackupTestStatus.other_failures:type_name -> cluster.v1.BackupTest
+	3, // 5: cluster.v1.BackupTestStatus.dismissed_at:type_name -> google.protobuf.Timestamp
+	3, // 6: cluster.v1.BackupTest.at:type_name -> google.protobuf.Timestamp
+	2, // 7: cluster.v1.BackupTest.backup_ids:type_name -> cluster.v1.BackupTest.BackupIdsEntry
+	3, // 8: cluster.v1.BackupTest.captured_at:type_name -> google.protobuf.Timestamp
+	9, // [9:9] is the sub-list for method output_type
+	9, // [9:9] is the sub-list for method input_type
+	9, // [9:9] is the sub-list for extension type_name
+	9, // [9:9] is the sub-list for extension extendee
+	0, // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backuptest_proto_init() }

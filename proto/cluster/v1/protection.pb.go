@@ -85,6 +85,8 @@ type VolumeProtection struct {
 	BackupSchedule string `protobuf:"bytes,1,opt,name=backup_schedule,json=backupSchedule,proto3" json:"backup_schedule,omitempty"`
 	// backup_off is true if a user has excluded the volume from backups.
 	BackupOff bool `protobuf:"varint,2,opt,name=backup_off,json=backupOff,proto3" json:"backup_off,omitempty"`
+	// backup_external is true if the reason for backup_off is that another tool backs up the volume.
+	BackupExternal bool `protobuf:"varint,70,opt,name=backup_external,json=backupExternal,proto3" json:"backup_external,omitempty"`
 	// retention is unset if all backups are kept.
 	Retention *BackupRetention `protobuf:"bytes,3,opt,name=retention,proto3" json:"retention,omitempty"`
 	// standby is the hostname or ID of the standby's node, as the user wrote it.
@@ -158,6 +160,13 @@ func (x *VolumeProtection) GetBackupSchedule() string {
 func (x *VolumeProtection) GetBackupOff() bool {
 	if x != nil {
 		return x.BackupOff
+	}
+	return false
+}
+
+func (x *VolumeProtection) GetBackupExternal() bool {
+	if x != nil {
+		return x.BackupExternal
 	}
 	return false
 }
@@ -405,11 +414,12 @@ var File_cluster_v1_protection_proto protoreflect.FileDescriptor
 const file_cluster_v1_protection_proto_rawDesc = "" +
 	"\n" +
 	"\x1bcluster/v1/protection.proto\x12\n" +
-	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\xe4\x06\n" +
+	"cluster.v1\x1a\x1egoogle/protobuf/duration.proto\"\x8d\a\n" +
 	"\x10VolumeProtection\x12'\n" +
 	"\x0fbackup_schedule\x18\x01 \x01(\tR\x0ebackupSchedule\x12\x1d\n" +
 	"\n" +
-	"backup_off\x18\x02 \x01(\bR\tbackupOff\x129\n" +
+	"backup_off\x18\x02 \x01(\bR\tbackupOff\x12'\n" +
+	"\x0fbackup_external\x18F \x01(\bR\x0ebackupExternal\x129\n" +
 	"\tretention\x18\x03 \x01(\v2\x1b.cluster.v1.BackupRetentionR\tretention\x12\x18\n" +
 	"\astandby\x18\x04 \x01(\tR\astandby\x12&\n" +
 	"\x0fstandby_node_id\x18\x05 \x01(\tR\rstandbyNodeId\x12D\n" +

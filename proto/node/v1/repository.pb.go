@@ -43,6 +43,8 @@ const (
 	BackupMark_KIND_SUPERSEDED BackupMark_Kind = 5
 	// RESTORED: a restore has created the series' copy, so it may be smaller than its predecessor.
 	BackupMark_KIND_RESTORED BackupMark_Kind = 6
+	// DISMISSED: a user has dismissed the failures of a volume's tests up to the mark's time.
+	BackupMark_KIND_DISMISSED BackupMark_Kind = 7
 )
 
 // Enum value maps for BackupMark_Kind.
@@ -55,6 +57,7 @@ var (
 		4: "KIND_ACCEPTED",
 		5: "KIND_SUPERSEDED",
 		6: "KIND_RESTORED",
+		7: "KIND_DISMISSED",
 	}
 	BackupMark_Kind_value = map[string]int32{
 		"KIND_UNSPECIFIED": 0,
@@ -64,6 +67,7 @@ var (
 		"KIND_ACCEPTED":    4,
 		"KIND_SUPERSEDED":  5,
 		"KIND_RESTORED":    6,
+		"KIND_DISMISSED":   7,
 	}
 )
 
@@ -91,7 +95,7 @@ func (x BackupMark_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use BackupMark_Kind.Descriptor instead.
 func (BackupMark_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{2, 0}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Repository locates and unlocks a restic repository. Nodes do not store it.
@@ -211,7 +215,9 @@ type RepositoryBackup struct {
 	// marks has the latest mark of each topic, for the backup and for its series.
 	Marks []*BackupMark `protobuf:"bytes,40,rep,name=marks,proto3" json:"marks,omitempty"`
 	// application is the value from BackUpVolumesRequest.
-	Application   map[string]string `protobuf:"bytes,70,rep,name=application,proto3" json:"application,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Application map[string]string `protobuf:"bytes,70,rep,name=application,proto3" json:"application,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// held_since is the time of the oldest held snapshot that the volume's directory had at the capture, if any.
+	HeldSince     *timestamppb.Timestamp `protobuf:"bytes,71,opt,name=held_since,json=heldSince,proto3" json:"held_since,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -379,6 +385,110 @@ func (x *RepositoryBackup) GetApplication() map[string]string {
 	return nil
 }
 
+func (x *RepositoryBackup) GetHeldSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.HeldSince
+	}
+	return nil
+}
+
+// BackupFile is an entry in the backup of a volume.
+type BackupFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// path starts with a slash, which is the volume's root. Bytes that are not UTF-8 are replaced with U+FFFD.
+	Path string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// mode has the type and the permissions, as in Go's io/fs.FileMode.
+	Mode uint32 `protobuf:"varint,2,opt,name=mode,proto3" json:"mode,omitempty"`
+	// size_bytes is the length of a regular file.
+	SizeBytes  int64                  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Uid        uint32                 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`
+	Gid        uint32                 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
+	ModifiedAt *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=modified_at,json=modifiedAt,proto3" json:"modified_at,omitempty"`
+	// link_target is set for a symbolic link, except in a recursive list.
+	LinkTarget    string `protobuf:"bytes,7,opt,name=link_target,json=linkTarget,proto3" json:"link_target,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupFile) Reset() {
+	*x = BackupFile{}
+	mi := &file_node_v1_repository_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupFile) ProtoMessage() {}
+
+func (x *BackupFile) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupFile.ProtoReflect.Descriptor instead.
+func (*BackupFile) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *BackupFile) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *BackupFile) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *BackupFile) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *BackupFile) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *BackupFile) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *BackupFile) GetModifiedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ModifiedAt
+	}
+	return nil
+}
+
+func (x *BackupFile) GetLinkTarget() string {
+	if x != nil {
+		return x.LinkTarget
+	}
+	return ""
+}
+
 // BackupMark is a fact that became known after a backup was stored. See internal/volume/mark.
 type BackupMark struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -394,7 +504,7 @@ type BackupMark struct {
 
 func (x *BackupMark) Reset() {
 	*x = BackupMark{}
-	mi := &file_node_v1_repository_proto_msgTypes[2]
+	mi := &file_node_v1_repository_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -406,7 +516,7 @@ func (x *BackupMark) String() string {
 func (*BackupMark) ProtoMessage() {}
 
 func (x *BackupMark) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[2]
+	mi := &file_node_v1_repository_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -419,7 +529,7 @@ func (x *BackupMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupMark.ProtoReflect.Descriptor instead.
 func (*BackupMark) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{2}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupMark) GetKind() BackupMark_Kind {
@@ -463,7 +573,7 @@ type RepositoryProgress struct {
 
 func (x *RepositoryProgress) Reset() {
 	*x = RepositoryProgress{}
-	mi := &file_node_v1_repository_proto_msgTypes[3]
+	mi := &file_node_v1_repository_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +585,7 @@ func (x *RepositoryProgress) String() string {
 func (*RepositoryProgress) ProtoMessage() {}
 
 func (x *RepositoryProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[3]
+	mi := &file_node_v1_repository_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +598,7 @@ func (x *RepositoryProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryProgress.ProtoReflect.Descriptor instead.
 func (*RepositoryProgress) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{3}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RepositoryProgress) GetName() string {
@@ -526,7 +636,7 @@ type RepositoryResult struct {
 
 func (x *RepositoryResult) Reset() {
 	*x = RepositoryResult{}
-	mi := &file_node_v1_repository_proto_msgTypes[4]
+	mi := &file_node_v1_repository_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -538,7 +648,7 @@ func (x *RepositoryResult) String() string {
 func (*RepositoryResult) ProtoMessage() {}
 
 func (x *RepositoryResult) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[4]
+	mi := &file_node_v1_repository_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -551,7 +661,7 @@ func (x *RepositoryResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepositoryResult.ProtoReflect.Descriptor instead.
 func (*RepositoryResult) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{4}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RepositoryResult) GetName() string {
@@ -589,7 +699,7 @@ type BackUpVolumesRequest struct {
 
 func (x *BackUpVolumesRequest) Reset() {
 	*x = BackUpVolumesRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[5]
+	mi := &file_node_v1_repository_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -601,7 +711,7 @@ func (x *BackUpVolumesRequest) String() string {
 func (*BackUpVolumesRequest) ProtoMessage() {}
 
 func (x *BackUpVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[5]
+	mi := &file_node_v1_repository_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -614,7 +724,7 @@ func (x *BackUpVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpVolumesRequest.ProtoReflect.Descriptor instead.
 func (*BackUpVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{5}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackUpVolumesRequest) GetVolumes() []*BackUpVolumesRequest_Source {
@@ -658,7 +768,7 @@ type BackUpVolumesResponse struct {
 
 func (x *BackUpVolumesResponse) Reset() {
 	*x = BackUpVolumesResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[6]
+	mi := &file_node_v1_repository_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -670,7 +780,7 @@ func (x *BackUpVolumesResponse) String() string {
 func (*BackUpVolumesResponse) ProtoMessage() {}
 
 func (x *BackUpVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[6]
+	mi := &file_node_v1_repository_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -683,7 +793,7 @@ func (x *BackUpVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpVolumesResponse.ProtoReflect.Descriptor instead.
 func (*BackUpVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{6}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackUpVolumesResponse) GetProgress() *RepositoryProgress {
@@ -717,7 +827,7 @@ type TrimBackupStagingRequest struct {
 
 func (x *TrimBackupStagingRequest) Reset() {
 	*x = TrimBackupStagingRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[7]
+	mi := &file_node_v1_repository_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -729,7 +839,7 @@ func (x *TrimBackupStagingRequest) String() string {
 func (*TrimBackupStagingRequest) ProtoMessage() {}
 
 func (x *TrimBackupStagingRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[7]
+	mi := &file_node_v1_repository_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -742,7 +852,7 @@ func (x *TrimBackupStagingRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimBackupStagingRequest.ProtoReflect.Descriptor instead.
 func (*TrimBackupStagingRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{7}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TrimBackupStagingRequest) GetKeep() []string {
@@ -760,7 +870,7 @@ type TrimBackupStagingResponse struct {
 
 func (x *TrimBackupStagingResponse) Reset() {
 	*x = TrimBackupStagingResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[8]
+	mi := &file_node_v1_repository_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -772,7 +882,7 @@ func (x *TrimBackupStagingResponse) String() string {
 func (*TrimBackupStagingResponse) ProtoMessage() {}
 
 func (x *TrimBackupStagingResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[8]
+	mi := &file_node_v1_repository_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -785,7 +895,7 @@ func (x *TrimBackupStagingResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TrimBackupStagingResponse.ProtoReflect.Descriptor instead.
 func (*TrimBackupStagingResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{8}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{9}
 }
 
 type RestoreVolumesRequest struct {
@@ -806,7 +916,7 @@ type RestoreVolumesRequest struct {
 
 func (x *RestoreVolumesRequest) Reset() {
 	*x = RestoreVolumesRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[9]
+	mi := &file_node_v1_repository_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +928,7 @@ func (x *RestoreVolumesRequest) String() string {
 func (*RestoreVolumesRequest) ProtoMessage() {}
 
 func (x *RestoreVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[9]
+	mi := &file_node_v1_repository_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +941,7 @@ func (x *RestoreVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumesRequest.ProtoReflect.Descriptor instead.
 func (*RestoreVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{9}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RestoreVolumesRequest) GetVolumes() []*RestoreVolumesRequest_Target {
@@ -880,7 +990,7 @@ type RestoreVolumesResponse struct {
 
 func (x *RestoreVolumesResponse) Reset() {
 	*x = RestoreVolumesResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[10]
+	mi := &file_node_v1_repository_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +1002,7 @@ func (x *RestoreVolumesResponse) String() string {
 func (*RestoreVolumesResponse) ProtoMessage() {}
 
 func (x *RestoreVolumesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[10]
+	mi := &file_node_v1_repository_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1015,7 @@ func (x *RestoreVolumesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumesResponse.ProtoReflect.Descriptor instead.
 func (*RestoreVolumesResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{10}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RestoreVolumesResponse) GetProgress() *RepositoryProgress {
@@ -936,7 +1046,7 @@ type TestBackupRequest struct {
 
 func (x *TestBackupRequest) Reset() {
 	*x = TestBackupRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[11]
+	mi := &file_node_v1_repository_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -948,7 +1058,7 @@ func (x *TestBackupRequest) String() string {
 func (*TestBackupRequest) ProtoMessage() {}
 
 func (x *TestBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[11]
+	mi := &file_node_v1_repository_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -961,7 +1071,7 @@ func (x *TestBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestBackupRequest.ProtoReflect.Descriptor instead.
 func (*TestBackupRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{11}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *TestBackupRequest) GetAssignment() *v11.TaskAssignment {
@@ -997,7 +1107,7 @@ type TestBackupResponse struct {
 
 func (x *TestBackupResponse) Reset() {
 	*x = TestBackupResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[12]
+	mi := &file_node_v1_repository_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1119,7 @@ func (x *TestBackupResponse) String() string {
 func (*TestBackupResponse) ProtoMessage() {}
 
 func (x *TestBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[12]
+	mi := &file_node_v1_repository_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1132,7 @@ func (x *TestBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestBackupResponse.ProtoReflect.Descriptor instead.
 func (*TestBackupResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{12}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TestBackupResponse) GetMessage() string {
@@ -1050,7 +1160,7 @@ type BackUpImagesRequest struct {
 
 func (x *BackUpImagesRequest) Reset() {
 	*x = BackUpImagesRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[13]
+	mi := &file_node_v1_repository_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1172,7 @@ func (x *BackUpImagesRequest) String() string {
 func (*BackUpImagesRequest) ProtoMessage() {}
 
 func (x *BackUpImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[13]
+	mi := &file_node_v1_repository_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1185,7 @@ func (x *BackUpImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpImagesRequest.ProtoReflect.Descriptor instead.
 func (*BackUpImagesRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{13}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *BackUpImagesRequest) GetRepository() *Repository {
@@ -1103,7 +1213,7 @@ type BackUpImagesResponse struct {
 
 func (x *BackUpImagesResponse) Reset() {
 	*x = BackUpImagesResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[14]
+	mi := &file_node_v1_repository_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1225,7 @@ func (x *BackUpImagesResponse) String() string {
 func (*BackUpImagesResponse) ProtoMessage() {}
 
 func (x *BackUpImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[14]
+	mi := &file_node_v1_repository_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1238,7 @@ func (x *BackUpImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpImagesResponse.ProtoReflect.Descriptor instead.
 func (*BackUpImagesResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{14}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *BackUpImagesResponse) GetProgress() *RepositoryProgress {
@@ -1156,7 +1266,7 @@ type RestoreImagesRequest struct {
 
 func (x *RestoreImagesRequest) Reset() {
 	*x = RestoreImagesRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[15]
+	mi := &file_node_v1_repository_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1278,7 @@ func (x *RestoreImagesRequest) String() string {
 func (*RestoreImagesRequest) ProtoMessage() {}
 
 func (x *RestoreImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[15]
+	mi := &file_node_v1_repository_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1291,7 @@ func (x *RestoreImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreImagesRequest.ProtoReflect.Descriptor instead.
 func (*RestoreImagesRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{15}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RestoreImagesRequest) GetRepository() *Repository {
@@ -1209,7 +1319,7 @@ type RestoreImagesResponse struct {
 
 func (x *RestoreImagesResponse) Reset() {
 	*x = RestoreImagesResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[16]
+	mi := &file_node_v1_repository_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1221,7 +1331,7 @@ func (x *RestoreImagesResponse) String() string {
 func (*RestoreImagesResponse) ProtoMessage() {}
 
 func (x *RestoreImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[16]
+	mi := &file_node_v1_repository_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1234,7 +1344,7 @@ func (x *RestoreImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreImagesResponse.ProtoReflect.Descriptor instead.
 func (*RestoreImagesResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{16}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RestoreImagesResponse) GetProgress() *RepositoryProgress {
@@ -1260,7 +1370,7 @@ type ListRepositoryRequest struct {
 
 func (x *ListRepositoryRequest) Reset() {
 	*x = ListRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[17]
+	mi := &file_node_v1_repository_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1272,7 +1382,7 @@ func (x *ListRepositoryRequest) String() string {
 func (*ListRepositoryRequest) ProtoMessage() {}
 
 func (x *ListRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[17]
+	mi := &file_node_v1_repository_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1285,7 +1395,7 @@ func (x *ListRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*ListRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{17}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListRepositoryRequest) GetRepository() *Repository {
@@ -1305,7 +1415,7 @@ type ListRepositoryResponse struct {
 
 func (x *ListRepositoryResponse) Reset() {
 	*x = ListRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[18]
+	mi := &file_node_v1_repository_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1427,7 @@ func (x *ListRepositoryResponse) String() string {
 func (*ListRepositoryResponse) ProtoMessage() {}
 
 func (x *ListRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[18]
+	mi := &file_node_v1_repository_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,12 +1440,241 @@ func (x *ListRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*ListRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{18}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListRepositoryResponse) GetBackups() []*RepositoryBackup {
 	if x != nil {
 		return x.Backups
+	}
+	return nil
+}
+
+type ListBackupFilesRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Repository *Repository            `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
+	// backup_id is from a RepositoryBackup.
+	BackupId string `protobuf:"bytes,2,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	// path is relative to the volume's root, which is the default. A path that is not a directory lists itself.
+	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	// recursive includes the entries of subdirectories.
+	Recursive     bool `protobuf:"varint,4,opt,name=recursive,proto3" json:"recursive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupFilesRequest) Reset() {
+	*x = ListBackupFilesRequest{}
+	mi := &file_node_v1_repository_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupFilesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupFilesRequest) ProtoMessage() {}
+
+func (x *ListBackupFilesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupFilesRequest.ProtoReflect.Descriptor instead.
+func (*ListBackupFilesRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *ListBackupFilesRequest) GetRepository() *Repository {
+	if x != nil {
+		return x.Repository
+	}
+	return nil
+}
+
+func (x *ListBackupFilesRequest) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *ListBackupFilesRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ListBackupFilesRequest) GetRecursive() bool {
+	if x != nil {
+		return x.Recursive
+	}
+	return false
+}
+
+type ListBackupFilesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         []*BackupFile          `protobuf:"bytes,1,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupFilesResponse) Reset() {
+	*x = ListBackupFilesResponse{}
+	mi := &file_node_v1_repository_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupFilesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupFilesResponse) ProtoMessage() {}
+
+func (x *ListBackupFilesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupFilesResponse.ProtoReflect.Descriptor instead.
+func (*ListBackupFilesResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *ListBackupFilesResponse) GetFiles() []*BackupFile {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type ReadBackupFileRequest struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Repository *Repository            `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
+	// backup_id and path are as in ListBackupFilesRequest.
+	BackupId      string `protobuf:"bytes,2,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadBackupFileRequest) Reset() {
+	*x = ReadBackupFileRequest{}
+	mi := &file_node_v1_repository_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadBackupFileRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadBackupFileRequest) ProtoMessage() {}
+
+func (x *ReadBackupFileRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadBackupFileRequest.ProtoReflect.Descriptor instead.
+func (*ReadBackupFileRequest) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *ReadBackupFileRequest) GetRepository() *Repository {
+	if x != nil {
+		return x.Repository
+	}
+	return nil
+}
+
+func (x *ReadBackupFileRequest) GetBackupId() string {
+	if x != nil {
+		return x.BackupId
+	}
+	return ""
+}
+
+func (x *ReadBackupFileRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+// ReadBackupFileResponse has file in the first message, and data in the later ones.
+type ReadBackupFileResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	File          *BackupFile            `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
+	Data          []byte                 `protobuf:"bytes,2,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadBackupFileResponse) Reset() {
+	*x = ReadBackupFileResponse{}
+	mi := &file_node_v1_repository_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadBackupFileResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadBackupFileResponse) ProtoMessage() {}
+
+func (x *ReadBackupFileResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_v1_repository_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadBackupFileResponse.ProtoReflect.Descriptor instead.
+func (*ReadBackupFileResponse) Descriptor() ([]byte, []int) {
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *ReadBackupFileResponse) GetFile() *BackupFile {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+func (x *ReadBackupFileResponse) GetData() []byte {
+	if x != nil {
+		return x.Data
 	}
 	return nil
 }
@@ -1351,7 +1690,7 @@ type PruneRepositoryRequest struct {
 
 func (x *PruneRepositoryRequest) Reset() {
 	*x = PruneRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[19]
+	mi := &file_node_v1_repository_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1702,7 @@ func (x *PruneRepositoryRequest) String() string {
 func (*PruneRepositoryRequest) ProtoMessage() {}
 
 func (x *PruneRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[19]
+	mi := &file_node_v1_repository_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1715,7 @@ func (x *PruneRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*PruneRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{19}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PruneRepositoryRequest) GetRepository() *Repository {
@@ -1401,7 +1740,7 @@ type PruneRepositoryResponse struct {
 
 func (x *PruneRepositoryResponse) Reset() {
 	*x = PruneRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[20]
+	mi := &file_node_v1_repository_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1413,7 +1752,7 @@ func (x *PruneRepositoryResponse) String() string {
 func (*PruneRepositoryResponse) ProtoMessage() {}
 
 func (x *PruneRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[20]
+	mi := &file_node_v1_repository_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1426,7 +1765,7 @@ func (x *PruneRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*PruneRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{20}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{25}
 }
 
 type MarkRepositoryRequest struct {
@@ -1439,7 +1778,7 @@ type MarkRepositoryRequest struct {
 
 func (x *MarkRepositoryRequest) Reset() {
 	*x = MarkRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[21]
+	mi := &file_node_v1_repository_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1451,7 +1790,7 @@ func (x *MarkRepositoryRequest) String() string {
 func (*MarkRepositoryRequest) ProtoMessage() {}
 
 func (x *MarkRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[21]
+	mi := &file_node_v1_repository_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1464,7 +1803,7 @@ func (x *MarkRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*MarkRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{21}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *MarkRepositoryRequest) GetRepository() *Repository {
@@ -1489,7 +1828,7 @@ type MarkRepositoryResponse struct {
 
 func (x *MarkRepositoryResponse) Reset() {
 	*x = MarkRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[22]
+	mi := &file_node_v1_repository_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1501,7 +1840,7 @@ func (x *MarkRepositoryResponse) String() string {
 func (*MarkRepositoryResponse) ProtoMessage() {}
 
 func (x *MarkRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[22]
+	mi := &file_node_v1_repository_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1514,7 +1853,7 @@ func (x *MarkRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*MarkRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{22}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{27}
 }
 
 type CheckRepositoryRequest struct {
@@ -1528,7 +1867,7 @@ type CheckRepositoryRequest struct {
 
 func (x *CheckRepositoryRequest) Reset() {
 	*x = CheckRepositoryRequest{}
-	mi := &file_node_v1_repository_proto_msgTypes[23]
+	mi := &file_node_v1_repository_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1879,7 @@ func (x *CheckRepositoryRequest) String() string {
 func (*CheckRepositoryRequest) ProtoMessage() {}
 
 func (x *CheckRepositoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[23]
+	mi := &file_node_v1_repository_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1892,7 @@ func (x *CheckRepositoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRepositoryRequest.ProtoReflect.Descriptor instead.
 func (*CheckRepositoryRequest) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{23}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CheckRepositoryRequest) GetRepository() *Repository {
@@ -1578,7 +1917,7 @@ type CheckRepositoryResponse struct {
 
 func (x *CheckRepositoryResponse) Reset() {
 	*x = CheckRepositoryResponse{}
-	mi := &file_node_v1_repository_proto_msgTypes[24]
+	mi := &file_node_v1_repository_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1929,7 @@ func (x *CheckRepositoryResponse) String() string {
 func (*CheckRepositoryResponse) ProtoMessage() {}
 
 func (x *CheckRepositoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[24]
+	mi := &file_node_v1_repository_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1942,7 @@ func (x *CheckRepositoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckRepositoryResponse.ProtoReflect.Descriptor instead.
 func (*CheckRepositoryResponse) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{24}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{29}
 }
 
 type Repository_Former struct {
@@ -1616,7 +1955,7 @@ type Repository_Former struct {
 
 func (x *Repository_Former) Reset() {
 	*x = Repository_Former{}
-	mi := &file_node_v1_repository_proto_msgTypes[25]
+	mi := &file_node_v1_repository_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1967,7 @@ func (x *Repository_Former) String() string {
 func (*Repository_Former) ProtoMessage() {}
 
 func (x *Repository_Former) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[25]
+	mi := &file_node_v1_repository_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1673,7 +2012,7 @@ type BackUpVolumesRequest_Source struct {
 
 func (x *BackUpVolumesRequest_Source) Reset() {
 	*x = BackUpVolumesRequest_Source{}
-	mi := &file_node_v1_repository_proto_msgTypes[27]
+	mi := &file_node_v1_repository_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +2024,7 @@ func (x *BackUpVolumesRequest_Source) String() string {
 func (*BackUpVolumesRequest_Source) ProtoMessage() {}
 
 func (x *BackUpVolumesRequest_Source) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[27]
+	mi := &file_node_v1_repository_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +2037,7 @@ func (x *BackUpVolumesRequest_Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackUpVolumesRequest_Source.ProtoReflect.Descriptor instead.
 func (*BackUpVolumesRequest_Source) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{5, 0}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{6, 0}
 }
 
 func (x *BackUpVolumesRequest_Source) GetName() string {
@@ -1745,7 +2084,7 @@ type RestoreVolumesRequest_Target struct {
 
 func (x *RestoreVolumesRequest_Target) Reset() {
 	*x = RestoreVolumesRequest_Target{}
-	mi := &file_node_v1_repository_proto_msgTypes[29]
+	mi := &file_node_v1_repository_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +2096,7 @@ func (x *RestoreVolumesRequest_Target) String() string {
 func (*RestoreVolumesRequest_Target) ProtoMessage() {}
 
 func (x *RestoreVolumesRequest_Target) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[29]
+	mi := &file_node_v1_repository_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +2109,7 @@ func (x *RestoreVolumesRequest_Target) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreVolumesRequest_Target.ProtoReflect.Descriptor instead.
 func (*RestoreVolumesRequest_Target) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{9, 0}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{10, 0}
 }
 
 func (x *RestoreVolumesRequest_Target) GetVolume() *v1.Volume {
@@ -1819,7 +2158,7 @@ type TestBackupResponse_Result struct {
 
 func (x *TestBackupResponse_Result) Reset() {
 	*x = TestBackupResponse_Result{}
-	mi := &file_node_v1_repository_proto_msgTypes[30]
+	mi := &file_node_v1_repository_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +2170,7 @@ func (x *TestBackupResponse_Result) String() string {
 func (*TestBackupResponse_Result) ProtoMessage() {}
 
 func (x *TestBackupResponse_Result) ProtoReflect() protoreflect.Message {
-	mi := &file_node_v1_repository_proto_msgTypes[30]
+	mi := &file_node_v1_repository_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +2183,7 @@ func (x *TestBackupResponse_Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TestBackupResponse_Result.ProtoReflect.Descriptor instead.
 func (*TestBackupResponse_Result) Descriptor() ([]byte, []int) {
-	return file_node_v1_repository_proto_rawDescGZIP(), []int{12, 0}
+	return file_node_v1_repository_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *TestBackupResponse_Result) GetErr() string {
@@ -1865,7 +2204,7 @@ var File_node_v1_repository_proto protoreflect.FileDescriptor
 
 const file_node_v1_repository_proto_rawDesc = "" +
 	"\n" +
-	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1adispatch/v1/dispatch.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfc\x01\n" +
+	"\x18node/v1/repository.proto\x12\anode.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x15cluster/v1/node.proto\x1a\x1bcluster/v1/protection.proto\x1a\x17cluster/v1/volume.proto\x1a\x1adispatch/v1/dispatch.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfc\x01\n" +
 	"\n" +
 	"Repository\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x04spec\x12\x12\n" +
@@ -1876,7 +2215,7 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	" \x03(\v2\x1a.node.v1.Repository.FormerR\x06former\x1a=\n" +
 	"\x06Former\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
-	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xe8\x05\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xa3\x06\n" +
 	"\x10RepositoryBackup\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12*\n" +
 	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
@@ -1904,16 +2243,30 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\n" +
 	"former_key\x18\x1e \x01(\bR\tformerKey\x12)\n" +
 	"\x05marks\x18( \x03(\v2\x13.node.v1.BackupMarkR\x05marks\x12L\n" +
-	"\vapplication\x18F \x03(\v2*.node.v1.RepositoryBackup.ApplicationEntryR\vapplication\x1a>\n" +
+	"\vapplication\x18F \x03(\v2*.node.v1.RepositoryBackup.ApplicationEntryR\vapplication\x129\n" +
+	"\n" +
+	"held_since\x18G \x01(\v2\x1a.google.protobuf.TimestampR\theldSince\x1a>\n" +
 	"\x10ApplicationEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x01\n" +
+	"\n" +
+	"BackupFile\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x12\n" +
+	"\x04mode\x18\x02 \x01(\rR\x04mode\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x10\n" +
+	"\x03uid\x18\x04 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x05 \x01(\rR\x03gid\x12;\n" +
+	"\vmodified_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"modifiedAt\x12\x1f\n" +
+	"\vlink_target\x18\a \x01(\tR\n" +
+	"linkTarget\"\xb5\x02\n" +
 	"\n" +
 	"BackupMark\x12,\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x18.node.v1.BackupMark.KindR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x14\n" +
 	"\x05topic\x18\x03 \x01(\tR\x05topic\x12*\n" +
-	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x88\x01\n" +
+	"\x02at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\"\x9c\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vKIND_PASSED\x10\x01\x12\x0f\n" +
@@ -1921,7 +2274,8 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\tKIND_HELD\x10\x03\x12\x11\n" +
 	"\rKIND_ACCEPTED\x10\x04\x12\x13\n" +
 	"\x0fKIND_SUPERSEDED\x10\x05\x12\x11\n" +
-	"\rKIND_RESTORED\x10\x06\"h\n" +
+	"\rKIND_RESTORED\x10\x06\x12\x12\n" +
+	"\x0eKIND_DISMISSED\x10\a\"h\n" +
 	"\x12RepositoryProgress\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -2008,7 +2362,25 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
 	"repository\"M\n" +
 	"\x16ListRepositoryResponse\x123\n" +
-	"\abackups\x18\x01 \x03(\v2\x19.node.v1.RepositoryBackupR\abackups\"r\n" +
+	"\abackups\x18\x01 \x03(\v2\x19.node.v1.RepositoryBackupR\abackups\"\xa8\x01\n" +
+	"\x16ListBackupFilesRequest\x129\n" +
+	"\n" +
+	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
+	"repository\x12!\n" +
+	"\tbackup_id\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\bbackupId\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\x12\x1c\n" +
+	"\trecursive\x18\x04 \x01(\bR\trecursive\"D\n" +
+	"\x17ListBackupFilesResponse\x12)\n" +
+	"\x05files\x18\x01 \x03(\v2\x13.node.v1.BackupFileR\x05files\"\x89\x01\n" +
+	"\x15ReadBackupFileRequest\x129\n" +
+	"\n" +
+	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
+	"repository\x12!\n" +
+	"\tbackup_id\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\bbackupId\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\"Z\n" +
+	"\x16ReadBackupFileResponse\x12'\n" +
+	"\x04file\x18\x01 \x01(\v2\x13.node.v1.BackupFileR\x04file\x12\x17\n" +
+	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"r\n" +
 	"\x16PruneRepositoryRequest\x129\n" +
 	"\n" +
 	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
@@ -2027,7 +2399,7 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
 	"repository\x12!\n" +
 	"\fread_percent\x18\x02 \x01(\rR\vreadPercent\"\x19\n" +
-	"\x17CheckRepositoryResponse2\xe8\a\n" +
+	"\x17CheckRepositoryResponse2\xb7\t\n" +
 	"\x11RepositoryService\x12_\n" +
 	"\rBackUpVolumes\x12\x1d.node.v1.BackUpVolumesRequest\x1a\x1e.node.v1.BackUpVolumesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12i\n" +
 	"\x11TrimBackupStaging\x12!.node.v1.TrimBackupStagingRequest\x1a\".node.v1.TrimBackupStagingResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12b\n" +
@@ -2036,7 +2408,9 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"TestBackup\x12\x1a.node.v1.TestBackupRequest\x1a\x1b.node.v1.TestBackupResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12\\\n" +
 	"\fBackUpImages\x12\x1c.node.v1.BackUpImagesRequest\x1a\x1d.node.v1.BackUpImagesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12_\n" +
 	"\rRestoreImages\x12\x1d.node.v1.RestoreImagesRequest\x1a\x1e.node.v1.RestoreImagesResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12`\n" +
-	"\x0eListRepository\x12\x1e.node.v1.ListRepositoryRequest\x1a\x1f.node.v1.ListRepositoryResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12c\n" +
+	"\x0eListRepository\x12\x1e.node.v1.ListRepositoryRequest\x1a\x1f.node.v1.ListRepositoryResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12e\n" +
+	"\x0fListBackupFiles\x12\x1f.node.v1.ListBackupFilesRequest\x1a .node.v1.ListBackupFilesResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12f\n" +
+	"\x0eReadBackupFile\x12\x1e.node.v1.ReadBackupFileRequest\x1a\x1f.node.v1.ReadBackupFileResponse\"\x11\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x80\xf6\x18\x010\x01\x12c\n" +
 	"\x0fPruneRepository\x12\x1f.node.v1.PruneRepositoryRequest\x1a .node.v1.PruneRepositoryResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12`\n" +
 	"\x0eMarkRepository\x12\x1e.node.v1.MarkRepositoryRequest\x1a\x1f.node.v1.MarkRepositoryResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12c\n" +
 	"\x0fCheckRepository\x12\x1f.node.v1.CheckRepositoryRequest\x1a .node.v1.CheckRepositoryResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\x8a\x01\n" +
@@ -2056,117 +2430,132 @@ func file_node_v1_repository_proto_rawDescGZIP() []byte {
 
 var (
 	file_node_v1_repository_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_node_v1_repository_proto_msgTypes  = make([]protoimpl.MessageInfo, 31)
+	file_node_v1_repository_proto_msgTypes  = make([]protoimpl.MessageInfo, 36)
 	file_node_v1_repository_proto_goTypes   = []any{
 		BackupMark_Kind(0),                   // 0: node.v1.BackupMark.Kind
 		(*Repository)(nil),                   // 1: node.v1.Repository
 		(*RepositoryBackup)(nil),             // 2: node.v1.RepositoryBackup
-		(*BackupMark)(nil),                   // 3: node.v1.BackupMark
-		(*RepositoryProgress)(nil),           // 4: node.v1.RepositoryProgress
-		(*RepositoryResult)(nil),             // 5: node.v1.RepositoryResult
-		(*BackUpVolumesRequest)(nil),         // 6: node.v1.BackUpVolumesRequest
-		(*BackUpVolumesResponse)(nil),        // 7: node.v1.BackUpVolumesResponse
-		(*TrimBackupStagingRequest)(nil),     // 8: node.v1.TrimBackupStagingRequest
-		(*TrimBackupStagingResponse)(nil),    // 9: node.v1.TrimBackupStagingResponse
-		(*RestoreVolumesRequest)(nil),        // 10: node.v1.RestoreVolumesRequest
-		(*RestoreVolumesResponse)(nil),       // 11: node.v1.RestoreVolumesResponse
-		(*TestBackupRequest)(nil),            // 12: node.v1.TestBackupRequest
-		(*TestBackupResponse)(nil),           // 13: node.v1.TestBackupResponse
-		(*BackUpImagesRequest)(nil),          // 14: node.v1.BackUpImagesRequest
-		(*BackUpImagesResponse)(nil),         // 15: node.v1.BackUpImagesResponse
-		(*RestoreImagesRequest)(nil),         // 16: node.v1.RestoreImagesRequest
-		(*RestoreImagesResponse)(nil),        // 17: node.v1.RestoreImagesResponse
-		(*ListRepositoryRequest)(nil),        // 18: node.v1.ListRepositoryRequest
-		(*ListRepositoryResponse)(nil),       // 19: node.v1.ListRepositoryResponse
-		(*PruneRepositoryRequest)(nil),       // 20: node.v1.PruneRepositoryRequest
-		(*PruneRepositoryResponse)(nil),      // 21: node.v1.PruneRepositoryResponse
-		(*MarkRepositoryRequest)(nil),        // 22: node.v1.MarkRepositoryRequest
-		(*MarkRepositoryResponse)(nil),       // 23: node.v1.MarkRepositoryResponse
-		(*CheckRepositoryRequest)(nil),       // 24: node.v1.CheckRepositoryRequest
-		(*CheckRepositoryResponse)(nil),      // 25: node.v1.CheckRepositoryResponse
-		(*Repository_Former)(nil),            // 26: node.v1.Repository.Former
-		nil,                                  // 27: node.v1.RepositoryBackup.ApplicationEntry
-		(*BackUpVolumesRequest_Source)(nil),  // 28: node.v1.BackUpVolumesRequest.Source
-		nil,                                  // 29: node.v1.BackUpVolumesRequest.Source.ApplicationEntry
-		(*RestoreVolumesRequest_Target)(nil), // 30: node.v1.RestoreVolumesRequest.Target
-		(*TestBackupResponse_Result)(nil),    // 31: node.v1.TestBackupResponse.Result
-		(*v1.BackupSpec)(nil),                // 32: cluster.v1.BackupSpec
-		(*timestamppb.Timestamp)(nil),        // 33: google.protobuf.Timestamp
-		(*v1.VolumeSpec)(nil),                // 34: cluster.v1.VolumeSpec
-		v1.Consistency(0),                    // 35: cluster.v1.Consistency
-		(*durationpb.Duration)(nil),          // 36: google.protobuf.Duration
-		(*v1.NodeVolume)(nil),                // 37: cluster.v1.NodeVolume
-		(*v11.TaskAssignment)(nil),           // 38: dispatch.v1.TaskAssignment
-		(*v1.NodeImage)(nil),                 // 39: cluster.v1.NodeImage
-		(*v1.Volume)(nil),                    // 40: cluster.v1.Volume
+		(*BackupFile)(nil),                   // 3: node.v1.BackupFile
+		(*BackupMark)(nil),                   // 4: node.v1.BackupMark
+		(*RepositoryProgress)(nil),           // 5: node.v1.RepositoryProgress
+		(*RepositoryResult)(nil),             // 6: node.v1.RepositoryResult
+		(*BackUpVolumesRequest)(nil),         // 7: node.v1.BackUpVolumesRequest
+		(*BackUpVolumesResponse)(nil),        // 8: node.v1.BackUpVolumesResponse
+		(*TrimBackupStagingRequest)(nil),     // 9: node.v1.TrimBackupStagingRequest
+		(*TrimBackupStagingResponse)(nil),    // 10: node.v1.TrimBackupStagingResponse
+		(*RestoreVolumesRequest)(nil),        // 11: node.v1.RestoreVolumesRequest
+		(*RestoreVolumesResponse)(nil),       // 12: node.v1.RestoreVolumesResponse
+		(*TestBackupRequest)(nil),            // 13: node.v1.TestBackupRequest
+		(*TestBackupResponse)(nil),           // 14: node.v1.TestBackupResponse
+		(*BackUpImagesRequest)(nil),          // 15: node.v1.BackUpImagesRequest
+		(*BackUpImagesResponse)(nil),         // 16: node.v1.BackUpImagesResponse
+		(*RestoreImagesRequest)(nil),         // 17: node.v1.RestoreImagesRequest
+		(*RestoreImagesResponse)(nil),        // 18: node.v1.RestoreImagesResponse
+		(*ListRepositoryRequest)(nil),        // 19: node.v1.ListRepositoryRequest
+		(*ListRepositoryResponse)(nil),       // 20: node.v1.ListRepositoryResponse
+		(*ListBackupFilesRequest)(nil),       // 21: node.v1.ListBackupFilesRequest
+		(*ListBackupFilesResponse)(nil),      // 22: node.v1.ListBackupFilesResponse
+		(*ReadBackupFileRequest)(nil),        // 23: node.v1.ReadBackupFileRequest
+		(*ReadBackupFileResponse)(nil),       // 24: node.v1.ReadBackupFileResponse
+		(*PruneRepositoryRequest)(nil),       // 25: node.v1.PruneRepositoryRequest
+		(*PruneRepositoryResponse)(nil),      // 26: node.v1.PruneRepositoryResponse
+		(*MarkRepositoryRequest)(nil),        // 27: node.v1.MarkRepositoryRequest
+		(*MarkRepositoryResponse)(nil),       // 28: node.v1.MarkRepositoryResponse
+		(*CheckRepositoryRequest)(nil),       // 29: node.v1.CheckRepositoryRequest
+		(*CheckRepositoryResponse)(nil),      // 30: node.v1.CheckRepositoryResponse
+		(*Repository_Former)(nil),            // 31: node.v1.Repository.Former
+		nil,                                  // 32: node.v1.RepositoryBackup.ApplicationEntry
+		(*BackUpVolumesRequest_Source)(nil),  // 33: node.v1.BackUpVolumesRequest.Source
+		nil,                                  // 34: node.v1.BackUpVolumesRequest.Source.ApplicationEntry
+		(*RestoreVolumesRequest_Target)(nil), // 35: node.v1.RestoreVolumesRequest.Target
+		(*TestBackupResponse_Result)(nil),    // 36: node.v1.TestBackupResponse.Result
+		(*v1.BackupSpec)(nil),                // 37: cluster.v1.BackupSpec
+		(*timestamppb.Timestamp)(nil),        // 38: google.protobuf.Timestamp
+		(*v1.VolumeSpec)(nil),                // 39: cluster.v1.VolumeSpec
+		v1.Consistency(0),                    // 40: cluster.v1.Consistency
+		(*durationpb.Duration)(nil),          // 41: google.protobuf.Duration
+		(*v1.NodeVolume)(nil),                // 42: cluster.v1.NodeVolume
+		(*v11.TaskAssignment)(nil),           // 43: dispatch.v1.TaskAssignment
+		(*v1.NodeImage)(nil),                 // 44: cluster.v1.NodeImage
+		(*v1.Volume)(nil),                    // 45: cluster.v1.Volume
 	}
 )
 
 var file_node_v1_repository_proto_depIdxs = []int32{
-	32, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
-	26, // 1: node.v1.Repository.former:type_name -> node.v1.Repository.Former
-	33, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
-	34, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
-	35, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
-	3,  // 5: node.v1.RepositoryBackup.marks:type_name -> node.v1.BackupMark
-	27, // 6: node.v1.RepositoryBackup.application:type_name -> node.v1.RepositoryBackup.ApplicationEntry
-	0,  // 7: node.v1.BackupMark.kind:type_name -> node.v1.BackupMark.Kind
-	33, // 8: node.v1.BackupMark.at:type_name -> google.protobuf.Timestamp
-	2,  // 9: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
-	28, // 10: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
-	36, // 11: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
-	4,  // 12: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	5,  // 13: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
-	36, // 14: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
-	30, // 15: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
-	4,  // 16: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
-	37, // 17: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
-	38, // 18: node.v1.TestBackupRequest.assignment:type_name -> dispatch.v1.TaskAssignment
-	30, // 19: node.v1.TestBackupRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
-	31, // 20: node.v1.TestBackupResponse.result:type_name -> node.v1.TestBackupResponse.Result
-	1,  // 21: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
-	39, // 22: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
-	4,  // 23: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	5,  // 24: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
-	1,  // 25: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
-	39, // 26: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
-	4,  // 27: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
-	5,  // 28: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
-	1,  // 29: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
-	2,  // 30: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
-	1,  // 31: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 32: node.v1.MarkRepositoryRequest.repository:type_name -> node.v1.Repository
-	3,  // 33: node.v1.MarkRepositoryRequest.marks:type_name -> node.v1.BackupMark
-	1,  // 34: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
-	1,  // 35: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
-	29, // 36: node.v1.BackUpVolumesRequest.Source.application:type_name -> node.v1.BackUpVolumesRequest.Source.ApplicationEntry
-	40, // 37: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
-	1,  // 38: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
-	6,  // 39: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
-	8,  // 40: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
-	10, // 41: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
-	12, // 42: node.v1.RepositoryService.TestBackup:input_type -> node.v1.TestBackupRequest
-	14, // 43: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
-	16, // 44: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
-	18, // 45: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
-	20, // 46: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
-	22, // 47: node.v1.RepositoryService.MarkRepository:input_type -> node.v1.MarkRepositoryRequest
-	24, // 48: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
-	7,  // 49: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
-	9,  // 50: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
-	11, // 51: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
-	13, // 52: node.v1.RepositoryService.TestBackup:output_type -> node.v1.TestBackupResponse
-	15, // 53: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
-	17, // 54: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
-	19, // 55: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
-	21, // 56: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
-	23, // 57: node.v1.RepositoryService.MarkRepository:output_type -> node.v1.MarkRepositoryResponse
-	25, // 58: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
-	49, // [49:59] is the sub-list for method output_type
-	39, // [39:49] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	37, // 0: node.v1.Repository.spec:type_name -> cluster.v1.BackupSpec
+	31, // 1: node.v1.Repository.former:type_name -> node.v1.Repository.Former
+	38, // 2: node.v1.RepositoryBackup.at:type_name -> google.protobuf.Timestamp
+	39, // 3: node.v1.RepositoryBackup.volume_spec:type_name -> cluster.v1.VolumeSpec
+	40, // 4: node.v1.RepositoryBackup.consistency:type_name -> cluster.v1.Consistency
+	4,  // 5: node.v1.RepositoryBackup.marks:type_name -> node.v1.BackupMark
+	32, // 6: node.v1.RepositoryBackup.application:type_name -> node.v1.RepositoryBackup.ApplicationEntry
+	38, // 7: node.v1.RepositoryBackup.held_since:type_name -> google.protobuf.Timestamp
+	38, // 8: node.v1.BackupFile.modified_at:type_name -> google.protobuf.Timestamp
+	0,  // 9: node.v1.BackupMark.kind:type_name -> node.v1.BackupMark.Kind
+	38, // 10: node.v1.BackupMark.at:type_name -> google.protobuf.Timestamp
+	2,  // 11: node.v1.RepositoryResult.backup:type_name -> node.v1.RepositoryBackup
+	33, // 12: node.v1.BackUpVolumesRequest.volumes:type_name -> node.v1.BackUpVolumesRequest.Source
+	41, // 13: node.v1.BackUpVolumesRequest.max_pause:type_name -> google.protobuf.Duration
+	5,  // 14: node.v1.BackUpVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	6,  // 15: node.v1.BackUpVolumesResponse.result:type_name -> node.v1.RepositoryResult
+	41, // 16: node.v1.BackUpVolumesResponse.pause:type_name -> google.protobuf.Duration
+	35, // 17: node.v1.RestoreVolumesRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	5,  // 18: node.v1.RestoreVolumesResponse.progress:type_name -> node.v1.RepositoryProgress
+	42, // 19: node.v1.RestoreVolumesResponse.volumes:type_name -> cluster.v1.NodeVolume
+	43, // 20: node.v1.TestBackupRequest.assignment:type_name -> dispatch.v1.TaskAssignment
+	35, // 21: node.v1.TestBackupRequest.volumes:type_name -> node.v1.RestoreVolumesRequest.Target
+	36, // 22: node.v1.TestBackupResponse.result:type_name -> node.v1.TestBackupResponse.Result
+	1,  // 23: node.v1.BackUpImagesRequest.repository:type_name -> node.v1.Repository
+	44, // 24: node.v1.BackUpImagesRequest.images:type_name -> cluster.v1.NodeImage
+	5,  // 25: node.v1.BackUpImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	6,  // 26: node.v1.BackUpImagesResponse.result:type_name -> node.v1.RepositoryResult
+	1,  // 27: node.v1.RestoreImagesRequest.repository:type_name -> node.v1.Repository
+	44, // 28: node.v1.RestoreImagesRequest.images:type_name -> cluster.v1.NodeImage
+	5,  // 29: node.v1.RestoreImagesResponse.progress:type_name -> node.v1.RepositoryProgress
+	6,  // 30: node.v1.RestoreImagesResponse.result:type_name -> node.v1.RepositoryResult
+	1,  // 31: node.v1.ListRepositoryRequest.repository:type_name -> node.v1.Repository
+	2,  // 32: node.v1.ListRepositoryResponse.backups:type_name -> node.v1.RepositoryBackup
+	1,  // 33: node.v1.ListBackupFilesRequest.repository:type_name -> node.v1.Repository
+	3,  // 34: node.v1.ListBackupFilesResponse.files:type_name -> node.v1.BackupFile
+	1,  // 35: node.v1.ReadBackupFileRequest.repository:type_name -> node.v1.Repository
+	3,  // 36: node.v1.ReadBackupFileResponse.file:type_name -> node.v1.BackupFile
+	1,  // 37: node.v1.PruneRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 38: node.v1.MarkRepositoryRequest.repository:type_name -> node.v1.Repository
+	4,  // 39: node.v1.MarkRepositoryRequest.marks:type_name -> node.v1.BackupMark
+	1,  // 40: node.v1.CheckRepositoryRequest.repository:type_name -> node.v1.Repository
+	1,  // 41: node.v1.BackUpVolumesRequest.Source.repository:type_name -> node.v1.Repository
+	34, // 42: node.v1.BackUpVolumesRequest.Source.application:type_name -> node.v1.BackUpVolumesRequest.Source.ApplicationEntry
+	45, // 43: node.v1.RestoreVolumesRequest.Target.volume:type_name -> cluster.v1.Volume
+	1,  // 44: node.v1.RestoreVolumesRequest.Target.repository:type_name -> node.v1.Repository
+	7,  // 45: node.v1.RepositoryService.BackUpVolumes:input_type -> node.v1.BackUpVolumesRequest
+	9,  // 46: node.v1.RepositoryService.TrimBackupStaging:input_type -> node.v1.TrimBackupStagingRequest
+	11, // 47: node.v1.RepositoryService.RestoreVolumes:input_type -> node.v1.RestoreVolumesRequest
+	13, // 48: node.v1.RepositoryService.TestBackup:input_type -> node.v1.TestBackupRequest
+	15, // 49: node.v1.RepositoryService.BackUpImages:input_type -> node.v1.BackUpImagesRequest
+	17, // 50: node.v1.RepositoryService.RestoreImages:input_type -> node.v1.RestoreImagesRequest
+	19, // 51: node.v1.RepositoryService.ListRepository:input_type -> node.v1.ListRepositoryRequest
+	21, // 52: node.v1.RepositoryService.ListBackupFiles:input_type -> node.v1.ListBackupFilesRequest
+	23, // 53: node.v1.RepositoryService.ReadBackupFile:input_type -> node.v1.ReadBackupFileRequest
+	25, // 54: node.v1.RepositoryService.PruneRepository:input_type -> node.v1.PruneRepositoryRequest
+	27, // 55: node.v1.RepositoryService.MarkRepository:input_type -> node.v1.MarkRepositoryRequest
+	29, // 56: node.v1.RepositoryService.CheckRepository:input_type -> node.v1.CheckRepositoryRequest
+	8,  // 57: node.v1.RepositoryService.BackUpVolumes:output_type -> node.v1.BackUpVolumesResponse
+	10, // 58: node.v1.RepositoryService.TrimBackupStaging:output_type -> node.v1.TrimBackupStagingResponse
+	12, // 59: node.v1.RepositoryService.RestoreVolumes:output_type -> node.v1.RestoreVolumesResponse
+	14, // 60: node.v1.RepositoryService.TestBackup:output_type -> node.v1.TestBackupResponse
+	16, // 61: node.v1.RepositoryService.BackUpImages:output_type -> node.v1.BackUpImagesResponse
+	18, // 62: node.v1.RepositoryService.RestoreImages:output_type -> node.v1.RestoreImagesResponse
+	20, // 63: node.v1.RepositoryService.ListRepository:output_type -> node.v1.ListRepositoryResponse
+	22, // 64: node.v1.RepositoryService.ListBackupFiles:output_type -> node.v1.ListBackupFilesResponse
+	24, // 65: node.v1.RepositoryService.ReadBackupFile:output_type -> node.v1.ReadBackupFileResponse
+	26, // 66: node.v1.RepositoryService.PruneRepository:output_type -> node.v1.PruneRepositoryResponse
+	28, // 67: node.v1.RepositoryService.MarkRepository:output_type -> node.v1.MarkRepositoryResponse
+	30, // 68: node.v1.RepositoryService.CheckRepository:output_type -> node.v1.CheckRepositoryResponse
+	57, // [57:69] is the sub-list for method output_type
+	45, // [45:57] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_node_v1_repository_proto_init() }
@@ -2180,7 +2569,7 @@ func file_node_v1_repository_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_v1_repository_proto_rawDesc), len(file_node_v1_repository_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,8 @@ const (
 	RepositoryService_BackUpImages_FullMethodName      = "/node.v1.RepositoryService/BackUpImages"
 	RepositoryService_RestoreImages_FullMethodName     = "/node.v1.RepositoryService/RestoreImages"
 	RepositoryService_ListRepository_FullMethodName    = "/node.v1.RepositoryService/ListRepository"
+	RepositoryService_ListBackupFiles_FullMethodName   = "/node.v1.RepositoryService/ListBackupFiles"
+	RepositoryService_ReadBackupFile_FullMethodName    = "/node.v1.RepositoryService/ReadBackupFile"
 	RepositoryService_PruneRepository_FullMethodName   = "/node.v1.RepositoryService/PruneRepository"
 	RepositoryService_MarkRepository_FullMethodName    = "/node.v1.RepositoryService/MarkRepository"
 	RepositoryService_CheckRepository_FullMethodName   = "/node.v1.RepositoryService/CheckRepository"
@@ -55,6 +57,10 @@ type RepositoryServiceClient interface {
 	RestoreImages(ctx context.Context, in *RestoreImagesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RestoreImagesResponse], error)
 	// ListRepository returns the complete backups. A repository that was never created has none.
 	ListRepository(ctx context.Context, in *ListRepositoryRequest, opts ...grpc.CallOption) (*ListRepositoryResponse, error)
+	// ListBackupFiles streams the entries below a path in a volume's backup.
+	ListBackupFiles(ctx context.Context, in *ListBackupFilesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListBackupFilesResponse], error)
+	// ReadBackupFile streams a regular file of a volume's backup, or a directory as a tar archive.
+	ReadBackupFile(ctx context.Context, in *ReadBackupFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadBackupFileResponse], error)
 	// PruneRepository deletes the given backups and all incomplete ones, and frees their space.
 	PruneRepository(ctx context.Context, in *PruneRepositoryRequest, opts ...grpc.CallOption) (*PruneRepositoryResponse, error)
 	// MarkRepository stores marks. It fails with NOT_FOUND if the repository does not exist.
@@ -186,6 +192,44 @@ func (c *repositoryServiceClient) ListRepository(ctx context.Context, in *ListRe
 	return out, nil
 }
 
+func (c *repositoryServiceClient) ListBackupFiles(ctx context.Context, in *ListBackupFilesRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ListBackupFilesResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[5], RepositoryService_ListBackupFiles_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ListBackupFilesRequest, ListBackupFilesResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepositoryService_ListBackupFilesClient = grpc.ServerStreamingClient[ListBackupFilesResponse]
+
+func (c *repositoryServiceClient) ReadBackupFile(ctx context.Context, in *ReadBackupFileRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReadBackupFileResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &RepositoryService_ServiceDesc.Streams[6], RepositoryService_ReadBackupFile_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReadBackupFileRequest, ReadBackupFileResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepositoryService_ReadBackupFileClient = grpc.ServerStreamingClient[ReadBackupFileResponse]
+
 func (c *repositoryServiceClient) PruneRepository(ctx context.Context, in *PruneRepositoryRequest, opts ...grpc.CallOption) (*PruneRepositoryResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PruneRepositoryResponse)
@@ -239,6 +283,10 @@ type RepositoryServiceServer interface {
 	RestoreImages(*RestoreImagesRequest, grpc.ServerStreamingServer[RestoreImagesResponse]) error
 	// ListRepository returns the complete backups. A repository that was never created has none.
 	ListRepository(context.Context, *ListRepositoryRequest) (*ListRepositoryResponse, error)
+	// ListBackupFiles streams the entries below a path in a volume's backup.
+	ListBackupFiles(*ListBackupFilesRequest, grpc.ServerStreamingServer[ListBackupFilesResponse]) error
+	// ReadBackupFile streams a regular file of a volume's backup, or a directory as a tar archive.
+	ReadBackupFile(*ReadBackupFileRequest, grpc.ServerStreamingServer[ReadBackupFileResponse]) error
 	// PruneRepository deletes the given backups and all incomplete ones, and frees their space.
 	PruneRepository(context.Context, *PruneRepositoryRequest) (*PruneRepositoryResponse, error)
 	// MarkRepository stores marks. It fails with NOT_FOUND if the repository does not exist.
@@ -281,6 +329,14 @@ func (UnimplementedRepositoryServiceServer) RestoreImages(*RestoreImagesRequest,
 
 func (UnimplementedRepositoryServiceServer) ListRepository(context.Context, *ListRepositoryRequest) (*ListRepositoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListRepository not implemented")
+}
+
+func (UnimplementedRepositoryServiceServer) ListBackupFiles(*ListBackupFilesRequest, grpc.ServerStreamingServer[ListBackupFilesResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListBackupFiles not implemented")
+}
+
+func (UnimplementedRepositoryServiceServer) ReadBackupFile(*ReadBackupFileRequest, grpc.ServerStreamingServer[ReadBackupFileResponse]) error {
+	return status.Error(codes.Unimplemented, "method ReadBackupFile not implemented")
 }
 
 func (UnimplementedRepositoryServiceServer) PruneRepository(context.Context, *PruneRepositoryRequest) (*PruneRepositoryResponse, error) {
@@ -406,6 +462,28 @@ func _RepositoryService_ListRepository_Handler(srv interface{}, ctx context.Cont
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RepositoryService_ListBackupFiles_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListBackupFilesRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RepositoryServiceServer).ListBackupFiles(m, &grpc.GenericServerStream[ListBackupFilesRequest, ListBackupFilesResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepositoryService_ListBackupFilesServer = grpc.ServerStreamingServer[ListBackupFilesResponse]
+
+func _RepositoryService_ReadBackupFile_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReadBackupFileRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(RepositoryServiceServer).ReadBackupFile(m, &grpc.GenericServerStream[ReadBackupFileRequest, ReadBackupFileResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type RepositoryService_ReadBackupFileServer = grpc.ServerStreamingServer[ReadBackupFileResponse]
+
 func _RepositoryService_PruneRepository_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PruneRepositoryRequest)
 	if err := dec(in); err != nil {
@@ -512,6 +590,16 @@ var RepositoryService_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "RestoreImages",
 			Handler:       _RepositoryService_RestoreImages_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ListBackupFiles",
+			Handler:       _RepositoryService_ListBackupFiles_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReadBackupFile",
+			Handler:       _RepositoryService_ReadBackupFile_Handler,
 			ServerStreams: true,
 		},
 	},

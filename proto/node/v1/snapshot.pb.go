@@ -48,7 +48,10 @@ type VolumeSnapshot struct {
 	Consistency v1.Consistency `protobuf:"varint,11,opt,name=consistency,proto3,enum=cluster.v1.Consistency" json:"consistency,omitempty"`
 	// held is set if the snapshot precedes a failed update, or is a copy that a failover has superseded. Its
 	// deletion needs force.
-	Held          bool `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`
+	Held bool `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`
+	// mismatch describes how the volume's services differ from those that ran on the snapshot. Only a manager sets it, and
+	// only if the request names the volume.
+	Mismatch      string `protobuf:"bytes,70,opt,name=mismatch,proto3" json:"mismatch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +168,13 @@ func (x *VolumeSnapshot) GetHeld() bool {
 		return x.Held
 	}
 	return false
+}
+
+func (x *VolumeSnapshot) GetMismatch() string {
+	if x != nil {
+		return x.Mismatch
+	}
+	return ""
 }
 
 type CreateVolumeSnapshotRequest struct {
@@ -645,7 +655,7 @@ var File_node_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_node_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16node/v1/snapshot.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8b\x03\n" +
+	"\x16node/v1/snapshot.proto\x12\anode.v1\x1a\x12call/v1/call.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa7\x03\n" +
 	"\x0eVolumeSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -661,7 +671,8 @@ const file_node_v1_snapshot_proto_rawDesc = "" +
 	"\bhostname\x18\n" +
 	" \x01(\tR\bhostname\x129\n" +
 	"\vconsistency\x18\v \x01(\x0e2\x17.cluster.v1.ConsistencyR\vconsistency\x12\x12\n" +
-	"\x04held\x18\f \x01(\bR\x04held\"\xb9\x01\n" +
+	"\x04held\x18\f \x01(\bR\x04held\x12\x1a\n" +
+	"\bmismatch\x18F \x01(\tR\bmismatch\"\xb9\x01\n" +
 	"\x1bCreateVolumeSnapshotRequest\x12\x1e\n" +
 	"\avolumes\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\avolumes\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +

@@ -238,7 +238,9 @@ type RestoreOptions struct {
 	// rehearse is like isolated, but the copy restores its volumes and images, and runs its services.
 	Rehearse bool `protobuf:"varint,20,opt,name=rehearse,proto3" json:"rehearse,omitempty"`
 	// allow_egress is as in cluster.v1.Rehearsal. It requires rehearse.
-	AllowEgress   bool `protobuf:"varint,21,opt,name=allow_egress,json=allowEgress,proto3" json:"allow_egress,omitempty"`
+	AllowEgress bool `protobuf:"varint,21,opt,name=allow_egress,json=allowEgress,proto3" json:"allow_egress,omitempty"`
+	// start_empty lets the services of lost volumes whose backups are off start without that data. rehearse implies it.
+	StartEmpty    bool `protobuf:"varint,70,opt,name=start_empty,json=startEmpty,proto3" json:"start_empty,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +359,13 @@ func (x *RestoreOptions) GetAllowEgress() bool {
 	return false
 }
 
+func (x *RestoreOptions) GetStartEmpty() bool {
+	if x != nil {
+		return x.StartEmpty
+	}
+	return false
+}
+
 type RestoreResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Preview *Preview               `protobuf:"bytes,1,opt,name=preview,proto3" json:"preview,omitempty"`
@@ -454,7 +463,9 @@ type Preview struct {
 	// backup_doubts describe the backups in backup_ages that may lack data or be unusable.
 	BackupDoubts []string `protobuf:"bytes,41,rep,name=backup_doubts,json=backupDoubts,proto3" json:"backup_doubts,omitempty"`
 	// later_choices describe the failovers and other changes of a volume's copy that the nodes have stored and the state lacks.
-	LaterChoices  []string `protobuf:"bytes,60,rep,name=later_choices,json=laterChoices,proto3" json:"later_choices,omitempty"`
+	LaterChoices []string `protobuf:"bytes,60,rep,name=later_choices,json=laterChoices,proto3" json:"later_choices,omitempty"`
+	// empty_volumes describe the volumes that start empty because of RestoreOptions.start_empty.
+	EmptyVolumes  []string `protobuf:"bytes,70,rep,name=empty_volumes,json=emptyVolumes,proto3" json:"empty_volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -597,6 +608,13 @@ func (x *Preview) GetBackupDoubts() []string {
 func (x *Preview) GetLaterChoices() []string {
 	if x != nil {
 		return x.LaterChoices
+	}
+	return nil
+}
+
+func (x *Preview) GetEmptyVolumes() []string {
+	if x != nil {
+		return x.EmptyVolumes
 	}
 	return nil
 }
@@ -1149,7 +1167,7 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\"`\n" +
 	"\x0eRestoreRequest\x125\n" +
 	"\aoptions\x18\x01 \x01(\v2\x1b.recovery.v1.RestoreOptionsR\aoptions\x12\x17\n" +
-	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"\xd2\x03\n" +
+	"\x04data\x18\x02 \x01(\fB\x03\x80\x01\x01R\x04data\"\xf3\x03\n" +
 	"\x0eRestoreOptions\x12%\n" +
 	"\x0eadvertise_addr\x18\x01 \x01(\tR\radvertiseAddr\x12\x1f\n" +
 	"\vlisten_addr\x18\x02 \x01(\tR\n" +
@@ -1165,11 +1183,13 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"origin_key\x18\n" +
 	" \x01(\fB\x03\x80\x01\x01R\toriginKey\x12\x1a\n" +
 	"\brehearse\x18\x14 \x01(\bR\brehearse\x12!\n" +
-	"\fallow_egress\x18\x15 \x01(\bR\vallowEgress\"v\n" +
+	"\fallow_egress\x18\x15 \x01(\bR\vallowEgress\x12\x1f\n" +
+	"\vstart_empty\x18F \x01(\bR\n" +
+	"startEmpty\"v\n" +
 	"\x0fRestoreResponse\x12.\n" +
 	"\apreview\x18\x01 \x01(\v2\x14.recovery.v1.PreviewR\apreview\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1a\n" +
-	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xb2\x05\n" +
+	"\bautolock\x18\x03 \x01(\bR\bautolock\"\xd7\x05\n" +
 	"\aPreview\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x129\n" +
@@ -1190,7 +1210,8 @@ const file_recovery_v1_recovery_proto_rawDesc = "" +
 	"\vbackup_ages\x18( \x03(\tR\n" +
 	"backupAges\x12#\n" +
 	"\rbackup_doubts\x18) \x03(\tR\fbackupDoubts\x12#\n" +
-	"\rlater_choices\x18< \x03(\tR\flaterChoices\x1a?\n" +
+	"\rlater_choices\x18< \x03(\tR\flaterChoices\x12#\n" +
+	"\rempty_volumes\x18F \x03(\tR\femptyVolumes\x1a?\n" +
 	"\x11UnknownTasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xa6\x01\n" +

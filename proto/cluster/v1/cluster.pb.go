@@ -516,8 +516,10 @@ type ClusterSpec struct {
 	TrustedProxies []string `protobuf:"bytes,91,rep,name=trusted_proxies,json=trustedProxies,proto3" json:"trusted_proxies,omitempty"`
 	// dashboard_route publishes the managers' dashboards. Its port is that of their --dashboard-addr.
 	DashboardRoute *Route `protobuf:"bytes,95,opt,name=dashboard_route,json=dashboardRoute,proto3" json:"dashboard_route,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// api_over_https lets users reach the control API at the HTTPS port of each manager's proxy.
+	ApiOverHttps  bool `protobuf:"varint,230,opt,name=api_over_https,json=apiOverHttps,proto3" json:"api_over_https,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterSpec) Reset() {
@@ -681,6 +683,13 @@ func (x *ClusterSpec) GetDashboardRoute() *Route {
 		return x.DashboardRoute
 	}
 	return nil
+}
+
+func (x *ClusterSpec) GetApiOverHttps() bool {
+	if x != nil {
+		return x.ApiOverHttps
+	}
+	return false
 }
 
 // ACME identifies the certificate authority for routes with tls=auto.
@@ -1551,7 +1560,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\bAddrPool\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x1f\n" +
 	"\vsubnet_bits\x18\x02 \x01(\rR\n" +
-	"subnetBits\"\xeb\b\n" +
+	"subnetBits\"\x98\t\n" +
 	"\vClusterSpec\x121\n" +
 	"\x12task_history_limit\x18\x01 \x01(\x05H\x00R\x10taskHistoryLimit\x88\x01\x01\x12D\n" +
 	"\x10heartbeat_period\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x0fheartbeatPeriod\x12 \n" +
@@ -1572,7 +1581,8 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0eheartbeat_tick\x18, \x01(\rB\x04\xe0\xf9\x18\x03R\rheartbeatTick\x12*\n" +
 	"\x04acme\x18Z \x01(\v2\x10.cluster.v1.ACMEB\x04\xe0\xf9\x18\x03R\x04acme\x12-\n" +
 	"\x0ftrusted_proxies\x18[ \x03(\tB\x04\xe0\xf9\x18\x04R\x0etrustedProxies\x12@\n" +
-	"\x0fdashboard_route\x18_ \x01(\v2\x11.cluster.v1.RouteB\x04\xe0\xf9\x18\x05R\x0edashboardRoute\x1a9\n" +
+	"\x0fdashboard_route\x18_ \x01(\v2\x11.cluster.v1.RouteB\x04\xe0\xf9\x18\x05R\x0edashboardRoute\x12+\n" +
+	"\x0eapi_over_https\x18\xe6\x01 \x01(\bB\x04\xe0\xf9\x18\aR\fapiOverHttps\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x15\n" +

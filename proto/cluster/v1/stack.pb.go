@@ -338,7 +338,9 @@ type StackRevision struct {
 	// source is unset if the client sent none, or if it was too large.
 	Source *StackSource `protobuf:"bytes,20,opt,name=source,proto3" json:"source,omitempty"`
 	// inputs are those of the last deploy that sent any. They are kept even if the source is not.
-	Inputs        *StackInputs `protobuf:"bytes,40,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	Inputs *StackInputs `protobuf:"bytes,40,opt,name=inputs,proto3" json:"inputs,omitempty"`
+	// author is the user who deployed or rolled back, or "root" for a node's socket. It is empty for an automatic change.
+	Author        string `protobuf:"bytes,60,opt,name=author,proto3" json:"author,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -448,6 +450,13 @@ func (x *StackRevision) GetInputs() *StackInputs {
 		return x.Inputs
 	}
 	return nil
+}
+
+func (x *StackRevision) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
 }
 
 // StackInputs are the files and options that a client selected for a deploy. A path has slashes, and is relative to
@@ -1104,7 +1113,7 @@ const file_cluster_v1_stack_proto_rawDesc = "" +
 	"\trevisions\x18\x05 \x03(\v2\x19.cluster.v1.StackRevisionR\trevisions\x12/\n" +
 	"\aretired\x18\x06 \x03(\v2\x15.cluster.v1.ObjectRefR\aretired\x12\x1a\n" +
 	"\bremoving\x18\a \x01(\bR\bremoving\x121\n" +
-	"\x11documents_version\x18\b \x01(\x04B\x04\xe0\xf9\x18\x03R\x10documentsVersion\"\x88\a\n" +
+	"\x11documents_version\x18\b \x01(\x04B\x04\xe0\xf9\x18\x03R\x10documentsVersion\"\xa6\a\n" +
 	"\rStackRevision\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x129\n" +
 	"\n" +
@@ -1118,7 +1127,8 @@ const file_cluster_v1_stack_proto_rawDesc = "" +
 	"\x05files\x18\b \x03(\v2\x18.cluster.v1.ResolvedFileR\x05files\x12C\n" +
 	"\brollouts\x18\t \x03(\v2'.cluster.v1.StackRevision.RolloutsEntryR\brollouts\x125\n" +
 	"\x06source\x18\x14 \x01(\v2\x17.cluster.v1.StackSourceB\x04\xe0\xf9\x18\x05R\x06source\x125\n" +
-	"\x06inputs\x18( \x01(\v2\x17.cluster.v1.StackInputsB\x04\xe0\xf9\x18\x06R\x06inputs\x1aU\n" +
+	"\x06inputs\x18( \x01(\v2\x17.cluster.v1.StackInputsB\x04\xe0\xf9\x18\x06R\x06inputs\x12\x1c\n" +
+	"\x06author\x18< \x01(\tB\x04\xe0\xf9\x18\aR\x06author\x1aU\n" +
 	"\vImagesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.cluster.v1.ResolvedImagesR\x05value:\x028\x01\x1aU\n" +

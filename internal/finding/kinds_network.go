@@ -58,6 +58,11 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		runDoctor,
 		"Follow one connection: muster network trace {service} NAME:PORT",
 	}},
+	{Cause: whypb.Cause_CAUSE_ROUTE_PORT_CLOSED, Title: "route port closed", Severity: SeverityWarning, Breaks: RouteTraffic, Remedies: []string{
+		"Open the ports in the firewall of {node}.",
+		printCommands,
+		"If visitors do not connect to this node: muster findings silence route-port-closed {node} --reason intended",
+	}},
 	{Cause: whypb.Cause_CAUSE_PORT_UNREACHABLE, Title: "port unreachable", Severity: SeverityWarning, Incidental: true, IsAboutPeer: true, Remedies: []string{
 		"Test the port from a client. If that fails too, check the firewall and the security group of the node that does not accept connections.",
 		"If the port is closed to other nodes on purpose: muster findings silence port-unreachable {peer} --reason intended",

@@ -160,6 +160,7 @@ var topics = []struct {
 		"proxy-cannot-connect": "The node's proxy [cannot connect](routes.md#withdrawn-nodes) to tasks that other nodes reach.",
 		"resolv-conf-changed":  "A container's `/etc/resolv.conf` no longer lists the node's resolver, so service names fail there.",
 		"route-diverted":       "Another program's route or routing rule, such as a VPN's, takes the traffic of containers.",
+		"route-port-closed":    "The host's own [firewall](networking.md#firewalls) rejects every client on the port of a route.",
 		"tunnel-closed":        "The VXLAN or WireGuard port is blocked.",
 	}},
 }

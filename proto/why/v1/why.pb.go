@@ -259,6 +259,7 @@ const (
 	Cause_CAUSE_PORT_UNREACHABLE    Cause = 620
 	Cause_CAUSE_RESOLV_CONF_CHANGED Cause = 621
 	Cause_CAUSE_AFFINITY_VIOLATED   Cause = 622
+	Cause_CAUSE_ROUTE_PORT_CLOSED   Cause = 623
 	// The cause is in the managers or the cluster's configuration.
 	Cause_CAUSE_QUORUM_AT_RISK             Cause = 120
 	Cause_CAUSE_ROLE_CHANGE_STUCK          Cause = 121
@@ -413,6 +414,7 @@ var (
 		620: "CAUSE_PORT_UNREACHABLE",
 		621: "CAUSE_RESOLV_CONF_CHANGED",
 		622: "CAUSE_AFFINITY_VIOLATED",
+		623: "CAUSE_ROUTE_PORT_CLOSED",
 		120: "CAUSE_QUORUM_AT_RISK",
 		121: "CAUSE_ROLE_CHANGE_STUCK",
 		122: "CAUSE_MANAGER_LAGGING",
@@ -562,6 +564,7 @@ var (
 		"CAUSE_PORT_UNREACHABLE":           620,
 		"CAUSE_RESOLV_CONF_CHANGED":        621,
 		"CAUSE_AFFINITY_VIOLATED":          622,
+		"CAUSE_ROUTE_PORT_CLOSED":          623,
 		"CAUSE_QUORUM_AT_RISK":             120,
 		"CAUSE_ROLE_CHANGE_STUCK":          121,
 		"CAUSE_MANAGER_LAGGING":            122,
@@ -877,7 +880,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"VERDICT_OK\x10\x01\x12\x13\n" +
 	"\x0fVERDICT_WAITING\x10\x02\x12\x12\n" +
-	"\x0eVERDICT_BROKEN\x10\x03*\xc5\x1f\n" +
+	"\x0eVERDICT_BROKEN\x10\x03*\xe3\x1f\n" +
 	"\x05Cause\x12\x15\n" +
 	"\x11CAUSE_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -989,7 +992,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\x10CAUSE_TASK_STUCK\x10\xeb\x04\x12\x1b\n" +
 	"\x16CAUSE_PORT_UNREACHABLE\x10\xec\x04\x12\x1e\n" +
 	"\x19CAUSE_RESOLV_CONF_CHANGED\x10\xed\x04\x12\x1c\n" +
-	"\x17CAUSE_AFFINITY_VIOLATED\x10\xee\x04\x12\x18\n" +
+	"\x17CAUSE_AFFINITY_VIOLATED\x10\xee\x04\x12\x1c\n" +
+	"\x17CAUSE_ROUTE_PORT_CLOSED\x10\xef\x04\x12\x18\n" +
 	"\x14CAUSE_QUORUM_AT_RISK\x10x\x12\x1b\n" +
 	"\x17CAUSE_ROLE_CHANGE_STUCK\x10y\x12\x19\n" +
 	"\x15CAUSE_MANAGER_LAGGING\x10z\x12\x16\n" +

@@ -153,6 +153,9 @@ type Finding struct {
 	StartedAt *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	// peer_id is the other node of a problem between two nodes.
 	PeerId string `protobuf:"bytes,9,opt,name=peer_id,json=peerId,proto3" json:"peer_id,omitempty"`
+	// affected names the parts of a finding that stands for several, such as ports or services. It is sorted. A receiver
+	// gets another notification for each new part.
+	Affected []string `protobuf:"bytes,21,rep,name=affected,proto3" json:"affected,omitempty"`
 	// silence is set while a silence covers the finding. Only reports read it: it never changes what the cluster does.
 	Silence       *Silence `protobuf:"bytes,20,opt,name=silence,proto3" json:"silence,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -250,6 +253,13 @@ func (x *Finding) GetPeerId() string {
 		return x.PeerId
 	}
 	return ""
+}
+
+func (x *Finding) GetAffected() []string {
+	if x != nil {
+		return x.Affected
+	}
+	return nil
 }
 
 func (x *Finding) GetSilence() *Silence {
@@ -432,7 +442,7 @@ var File_cluster_v1_finding_proto protoreflect.FileDescriptor
 const file_cluster_v1_finding_proto_rawDesc = "" +
 	"\n" +
 	"\x18cluster/v1/finding.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc2\x03\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x03\n" +
 	"\aFinding\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x124\n" +
 	"\asubject\x18\x02 \x01(\v2\x1a.cluster.v1.FindingSubjectR\asubject\x12\x10\n" +
@@ -443,7 +453,8 @@ const file_cluster_v1_finding_proto_rawDesc = "" +
 	"\bcommands\x18\a \x03(\tR\bcommands\x129\n" +
 	"\n" +
 	"started_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x12\x17\n" +
-	"\apeer_id\x18\t \x01(\tR\x06peerId\x123\n" +
+	"\apeer_id\x18\t \x01(\tR\x06peerId\x12 \n" +
+	"\baffected\x18\x15 \x03(\tB\x04\xe0\xf9\x18\aR\baffected\x123\n" +
 	"\asilence\x18\x14 \x01(\v2\x13.cluster.v1.SilenceB\x04\xe0\xf9\x18\x06R\asilence\"N\n" +
 	"\bSeverity\x12\x18\n" +
 	"\x14SEVERITY_UNSPECIFIED\x10\x00\x12\x14\n" +

@@ -1376,6 +1376,9 @@ type ContainerStatus struct {
 	// other_ports are at most 16 additional TCP ports on which the main container listens, sorted. They are set only while
 	// it has silent ports.
 	OtherPorts []uint32 `protobuf:"varint,31,rep,packed,name=other_ports,json=otherPorts,proto3" json:"other_ports,omitempty"`
+	// loopback_listeners are the loopback addresses at which the main container listens on silent ports, such as
+	// "127.0.0.1:8000". There are at most 16, sorted.
+	LoopbackListeners []string `protobuf:"bytes,40,rep,name=loopback_listeners,json=loopbackListeners,proto3" json:"loopback_listeners,omitempty"`
 	// new_volume is the target of a writable volume or bind mount that was empty when the container was created. It is
 	// cleared once the container is healthy or RUNNING. Kubernetes pods do not have it.
 	NewVolume string `protobuf:"bytes,24,opt,name=new_volume,json=newVolume,proto3" json:"new_volume,omitempty"`
@@ -1551,6 +1554,13 @@ func (x *ContainerStatus) GetSilentPorts() []uint32 {
 func (x *ContainerStatus) GetOtherPorts() []uint32 {
 	if x != nil {
 		return x.OtherPorts
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetLoopbackListeners() []string {
+	if x != nil {
+		return x.LoopbackListeners
 	}
 	return nil
 }
@@ -1965,7 +1975,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x12KIND_LIVENESS_KILL\x10\x04\x12\x15\n" +
 	"\x11KIND_STARTUP_KILL\x10\x05\x12\x1a\n" +
 	"\x16KIND_POST_START_FAILED\x10\x06\x12\x14\n" +
-	"\x10KIND_PULL_FAILED\x10\a\"\x8f\b\n" +
+	"\x10KIND_PULL_FAILED\x10\a\"\xc4\b\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -1993,7 +2003,8 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x0elistened_ports\x18\x16 \x03(\rB\x04\xe0\xf9\x18\x05R\rlistenedPorts\x12'\n" +
 	"\fsilent_ports\x18\x17 \x03(\rB\x04\xe0\xf9\x18\x05R\vsilentPorts\x12%\n" +
 	"\vother_ports\x18\x1f \x03(\rB\x04\xe0\xf9\x18\x06R\n" +
-	"otherPorts\x12#\n" +
+	"otherPorts\x123\n" +
+	"\x12loopback_listeners\x18( \x03(\tB\x04\xe0\xf9\x18\aR\x11loopbackListeners\x12#\n" +
 	"\n" +
 	"new_volume\x18\x18 \x01(\tB\x04\xe0\xf9\x18\x05R\tnewVolume\x12 \n" +
 	"\brebooted\x18\x1e \x01(\bB\x04\xe0\xf9\x18\x05R\brebooted\"j\n" +

@@ -482,7 +482,7 @@ func (x *MeasureRoutesRequest) GetWindow() *durationpb.Duration {
 
 type MeasureRoutesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// routes omits the routes without recent requests.
+	// routes omits the routes that have had no request. An older proxy omits those without recent requests.
 	Routes        []*RouteTraffic `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -540,7 +540,9 @@ type RouteTraffic struct {
 	Latest *Outcomes `protobuf:"bytes,7,opt,name=latest,proto3" json:"latest,omitempty"`
 	// tasks has the last few requests to each task within the last 30 s, by task ID. A failed connection attempt counts
 	// even if another task has served the request.
-	Tasks         map[string]*Outcomes `protobuf:"bytes,8,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Tasks map[string]*Outcomes `protobuf:"bytes,8,rep,name=tasks,proto3" json:"tasks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// history is unset if the proxy has an older version. A route without recent requests has no other counts.
+	History       *RequestHistory `protobuf:"bytes,20,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -631,6 +633,204 @@ func (x *RouteTraffic) GetTasks() map[string]*Outcomes {
 	return nil
 }
 
+func (x *RouteTraffic) GetHistory() *RequestHistory {
+	if x != nil {
+		return x.History
+	}
+	return nil
+}
+
+// RequestHistory describes the latest requests of a route on one node, however long ago they were. Its times are ages,
+// so they do not depend on the node's clock.
+type RequestHistory struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// age is the time for which the proxy has had the route.
+	Age *durationpb.Duration `protobuf:"bytes,1,opt,name=age,proto3" json:"age,omitempty"`
+	// served_age and failed_age refer to the last success and the last failure. Each is unset if there has been none.
+	ServedAge *durationpb.Duration `protobuf:"bytes,2,opt,name=served_age,json=servedAge,proto3" json:"served_age,omitempty"`
+	FailedAge *durationpb.Duration `protobuf:"bytes,3,opt,name=failed_age,json=failedAge,proto3" json:"failed_age,omitempty"`
+	// periods omits the periods without requests. The oldest comes first.
+	Periods       []*RequestPeriod `protobuf:"bytes,4,rep,name=periods,proto3" json:"periods,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestHistory) Reset() {
+	*x = RequestHistory{}
+	mi := &file_routestats_v1_routestats_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestHistory) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestHistory) ProtoMessage() {}
+
+func (x *RequestHistory) ProtoReflect() protoreflect.Message {
+	mi := &file_routestats_v1_routestats_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestHistory.ProtoReflect.Descriptor instead.
+func (*RequestHistory) Descriptor() ([]byte, []int) {
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RequestHistory) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *RequestHistory) GetServedAge() *durationpb.Duration {
+	if x != nil {
+		return x.ServedAge
+	}
+	return nil
+}
+
+func (x *RequestHistory) GetFailedAge() *durationpb.Duration {
+	if x != nil {
+		return x.FailedAge
+	}
+	return nil
+}
+
+func (x *RequestHistory) GetPeriods() []*RequestPeriod {
+	if x != nil {
+		return x.Periods
+	}
+	return nil
+}
+
+// RequestPeriod counts the requests of a short time span. Each request is part of one count. A resource is a method and
+// the first path segment below the route. It is known once it has been served.
+type RequestPeriod struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// age refers to the first request.
+	Age    *durationpb.Duration `protobuf:"bytes,1,opt,name=age,proto3" json:"age,omitempty"`
+	Served uint64               `protobuf:"varint,2,opt,name=served,proto3" json:"served,omitempty"`
+	// failed counts the failures of known resources, and the requests to which no task responded.
+	Failed uint64 `protobuf:"varint,3,opt,name=failed,proto3" json:"failed,omitempty"`
+	// failed_unknown counts the failures of other resources, for clients that have been served.
+	FailedUnknown uint64 `protobuf:"varint,4,opt,name=failed_unknown,json=failedUnknown,proto3" json:"failed_unknown,omitempty"`
+	// unavailable is as in Outcomes.
+	Unavailable uint64 `protobuf:"varint,5,opt,name=unavailable,proto3" json:"unavailable,omitempty"`
+	// ignored counts the maintenance pages, and the requests that look like a scanner's.
+	Ignored uint64 `protobuf:"varint,6,opt,name=ignored,proto3" json:"ignored,omitempty"`
+	// failed_clients and served_clients are the hashes of up to three addresses each.
+	FailedClients []uint32 `protobuf:"fixed32,7,rep,packed,name=failed_clients,json=failedClients,proto3" json:"failed_clients,omitempty"`
+	ServedClients []uint32 `protobuf:"fixed32,8,rep,packed,name=served_clients,json=servedClients,proto3" json:"served_clients,omitempty"`
+	// conclusive is set if a client cannot explain one of the failures: no task responded, or that client used to be
+	// served and has not been failing alone.
+	Conclusive    bool `protobuf:"varint,9,opt,name=conclusive,proto3" json:"conclusive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestPeriod) Reset() {
+	*x = RequestPeriod{}
+	mi := &file_routestats_v1_routestats_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestPeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestPeriod) ProtoMessage() {}
+
+func (x *RequestPeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_routestats_v1_routestats_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestPeriod.ProtoReflect.Descriptor instead.
+func (*RequestPeriod) Descriptor() ([]byte, []int) {
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RequestPeriod) GetAge() *durationpb.Duration {
+	if x != nil {
+		return x.Age
+	}
+	return nil
+}
+
+func (x *RequestPeriod) GetServed() uint64 {
+	if x != nil {
+		return x.Served
+	}
+	return 0
+}
+
+func (x *RequestPeriod) GetFailed() uint64 {
+	if x != nil {
+		return x.Failed
+	}
+	return 0
+}
+
+func (x *RequestPeriod) GetFailedUnknown() uint64 {
+	if x != nil {
+		return x.FailedUnknown
+	}
+	return 0
+}
+
+func (x *RequestPeriod) GetUnavailable() uint64 {
+	if x != nil {
+		return x.Unavailable
+	}
+	return 0
+}
+
+func (x *RequestPeriod) GetIgnored() uint64 {
+	if x != nil {
+		return x.Ignored
+	}
+	return 0
+}
+
+func (x *RequestPeriod) GetFailedClients() []uint32 {
+	if x != nil {
+		return x.FailedClients
+	}
+	return nil
+}
+
+func (x *RequestPeriod) GetServedClients() []uint32 {
+	if x != nil {
+		return x.ServedClients
+	}
+	return nil
+}
+
+func (x *RequestPeriod) GetConclusive() bool {
+	if x != nil {
+		return x.Conclusive
+	}
+	return false
+}
+
 type ReadRouteLogsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// hosts, services and statuses are filters. An entry must match one value of each list that is not empty.
@@ -652,7 +852,7 @@ type ReadRouteLogsRequest struct {
 
 func (x *ReadRouteLogsRequest) Reset() {
 	*x = ReadRouteLogsRequest{}
-	mi := &file_routestats_v1_routestats_proto_msgTypes[10]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +864,7 @@ func (x *ReadRouteLogsRequest) String() string {
 func (*ReadRouteLogsRequest) ProtoMessage() {}
 
 func (x *ReadRouteLogsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_routestats_v1_routestats_proto_msgTypes[10]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +877,7 @@ func (x *ReadRouteLogsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRouteLogsRequest.ProtoReflect.Descriptor instead.
 func (*ReadRouteLogsRequest) Descriptor() ([]byte, []int) {
-	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{10}
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadRouteLogsRequest) GetHosts() []string {
@@ -740,7 +940,7 @@ type ReadRouteLogsResponse struct {
 
 func (x *ReadRouteLogsResponse) Reset() {
 	*x = ReadRouteLogsResponse{}
-	mi := &file_routestats_v1_routestats_proto_msgTypes[11]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -752,7 +952,7 @@ func (x *ReadRouteLogsResponse) String() string {
 func (*ReadRouteLogsResponse) ProtoMessage() {}
 
 func (x *ReadRouteLogsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_routestats_v1_routestats_proto_msgTypes[11]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -765,7 +965,7 @@ func (x *ReadRouteLogsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRouteLogsResponse.ProtoReflect.Descriptor instead.
 func (*ReadRouteLogsResponse) Descriptor() ([]byte, []int) {
-	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{11}
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadRouteLogsResponse) GetEntries() []*AccessLogEntry {
@@ -815,7 +1015,7 @@ type Cursor struct {
 
 func (x *Cursor) Reset() {
 	*x = Cursor{}
-	mi := &file_routestats_v1_routestats_proto_msgTypes[12]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -827,7 +1027,7 @@ func (x *Cursor) String() string {
 func (*Cursor) ProtoMessage() {}
 
 func (x *Cursor) ProtoReflect() protoreflect.Message {
-	mi := &file_routestats_v1_routestats_proto_msgTypes[12]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -840,7 +1040,7 @@ func (x *Cursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cursor.ProtoReflect.Descriptor instead.
 func (*Cursor) Descriptor() ([]byte, []int) {
-	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{12}
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Cursor) GetFile() uint64 {
@@ -891,7 +1091,7 @@ type AccessLogEntry struct {
 
 func (x *AccessLogEntry) Reset() {
 	*x = AccessLogEntry{}
-	mi := &file_routestats_v1_routestats_proto_msgTypes[13]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1103,7 @@ func (x *AccessLogEntry) String() string {
 func (*AccessLogEntry) ProtoMessage() {}
 
 func (x *AccessLogEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_routestats_v1_routestats_proto_msgTypes[13]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1116,7 @@ func (x *AccessLogEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessLogEntry.ProtoReflect.Descriptor instead.
 func (*AccessLogEntry) Descriptor() ([]byte, []int) {
-	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{13}
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AccessLogEntry) GetAt() *timestamppb.Timestamp {
@@ -1044,7 +1244,7 @@ type ReadAccessLogRequest struct {
 
 func (x *ReadAccessLogRequest) Reset() {
 	*x = ReadAccessLogRequest{}
-	mi := &file_routestats_v1_routestats_proto_msgTypes[14]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1056,7 +1256,7 @@ func (x *ReadAccessLogRequest) String() string {
 func (*ReadAccessLogRequest) ProtoMessage() {}
 
 func (x *ReadAccessLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_routestats_v1_routestats_proto_msgTypes[14]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1069,7 +1269,7 @@ func (x *ReadAccessLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAccessLogRequest.ProtoReflect.Descriptor instead.
 func (*ReadAccessLogRequest) Descriptor() ([]byte, []int) {
-	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{14}
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadAccessLogRequest) GetHosts() []string {
@@ -1136,7 +1336,7 @@ type ReadAccessLogResponse struct {
 
 func (x *ReadAccessLogResponse) Reset() {
 	*x = ReadAccessLogResponse{}
-	mi := &file_routestats_v1_routestats_proto_msgTypes[15]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1348,7 @@ func (x *ReadAccessLogResponse) String() string {
 func (*ReadAccessLogResponse) ProtoMessage() {}
 
 func (x *ReadAccessLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_routestats_v1_routestats_proto_msgTypes[15]
+	mi := &file_routestats_v1_routestats_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1361,7 @@ func (x *ReadAccessLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAccessLogResponse.ProtoReflect.Descriptor instead.
 func (*ReadAccessLogResponse) Descriptor() ([]byte, []int) {
-	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{15}
+	return file_routestats_v1_routestats_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadAccessLogResponse) GetEntries() []*AccessLogEntry {
@@ -1226,7 +1426,7 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\x14MeasureRoutesRequest\x121\n" +
 	"\x06window\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x06window\"L\n" +
 	"\x15MeasureRoutesResponse\x123\n" +
-	"\x06routes\x18\x01 \x03(\v2\x1b.routestats.v1.RouteTrafficR\x06routes\"\x89\x03\n" +
+	"\x06routes\x18\x01 \x03(\v2\x1b.routestats.v1.RouteTrafficR\x06routes\"\xc2\x03\n" +
 	"\fRouteTraffic\x12\x12\n" +
 	"\x04host\x18\x01 \x01(\tR\x04host\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -1235,11 +1435,31 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\x06counts\x18\x05 \x01(\v2\x15.routestats.v1.CountsR\x06counts\x12/\n" +
 	"\x06recent\x18\x06 \x01(\v2\x17.routestats.v1.OutcomesR\x06recent\x12/\n" +
 	"\x06latest\x18\a \x01(\v2\x17.routestats.v1.OutcomesR\x06latest\x12<\n" +
-	"\x05tasks\x18\b \x03(\v2&.routestats.v1.RouteTraffic.TasksEntryR\x05tasks\x1aQ\n" +
+	"\x05tasks\x18\b \x03(\v2&.routestats.v1.RouteTraffic.TasksEntryR\x05tasks\x127\n" +
+	"\ahistory\x18\x14 \x01(\v2\x1d.routestats.v1.RequestHistoryR\ahistory\x1aQ\n" +
 	"\n" +
 	"TasksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12-\n" +
-	"\x05value\x18\x02 \x01(\v2\x17.routestats.v1.OutcomesR\x05value:\x028\x01\"\xe9\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x17.routestats.v1.OutcomesR\x05value:\x028\x01\"\xe9\x01\n" +
+	"\x0eRequestHistory\x12+\n" +
+	"\x03age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03age\x128\n" +
+	"\n" +
+	"served_age\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\tservedAge\x128\n" +
+	"\n" +
+	"failed_age\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\tfailedAge\x126\n" +
+	"\aperiods\x18\x04 \x03(\v2\x1c.routestats.v1.RequestPeriodR\aperiods\"\xbd\x02\n" +
+	"\rRequestPeriod\x12+\n" +
+	"\x03age\x18\x01 \x01(\v2\x19.google.protobuf.DurationR\x03age\x12\x16\n" +
+	"\x06served\x18\x02 \x01(\x04R\x06served\x12\x16\n" +
+	"\x06failed\x18\x03 \x01(\x04R\x06failed\x12%\n" +
+	"\x0efailed_unknown\x18\x04 \x01(\x04R\rfailedUnknown\x12 \n" +
+	"\vunavailable\x18\x05 \x01(\x04R\vunavailable\x12\x18\n" +
+	"\aignored\x18\x06 \x01(\x04R\aignored\x12%\n" +
+	"\x0efailed_clients\x18\a \x03(\aR\rfailedClients\x12%\n" +
+	"\x0eserved_clients\x18\b \x03(\aR\rservedClients\x12\x1e\n" +
+	"\n" +
+	"conclusive\x18\t \x01(\bR\n" +
+	"conclusive\"\xe9\x02\n" +
 	"\x14ReadRouteLogsRequest\x12\x1a\n" +
 	"\x05hosts\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05hosts\x12 \n" +
 	"\bservices\x18\x02 \x03(\tB\x04\xe0\xf3\x18\x01R\bservices\x12 \n" +
@@ -1319,7 +1539,7 @@ func file_routestats_v1_routestats_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_routestats_v1_routestats_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+	file_routestats_v1_routestats_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 	file_routestats_v1_routestats_proto_goTypes  = []any{
 		(*GetRouteStatsRequest)(nil),     // 0: routestats.v1.GetRouteStatsRequest
 		(*GetRouteStatsResponse)(nil),    // 1: routestats.v1.GetRouteStatsResponse
@@ -1331,67 +1551,75 @@ var (
 		(*MeasureRoutesRequest)(nil),     // 7: routestats.v1.MeasureRoutesRequest
 		(*MeasureRoutesResponse)(nil),    // 8: routestats.v1.MeasureRoutesResponse
 		(*RouteTraffic)(nil),             // 9: routestats.v1.RouteTraffic
-		(*ReadRouteLogsRequest)(nil),     // 10: routestats.v1.ReadRouteLogsRequest
-		(*ReadRouteLogsResponse)(nil),    // 11: routestats.v1.ReadRouteLogsResponse
-		(*Cursor)(nil),                   // 12: routestats.v1.Cursor
-		(*AccessLogEntry)(nil),           // 13: routestats.v1.AccessLogEntry
-		(*ReadAccessLogRequest)(nil),     // 14: routestats.v1.ReadAccessLogRequest
-		(*ReadAccessLogResponse)(nil),    // 15: routestats.v1.ReadAccessLogResponse
-		nil,                              // 16: routestats.v1.RouteTraffic.TasksEntry
-		nil,                              // 17: routestats.v1.ReadRouteLogsRequest.CursorsEntry
-		nil,                              // 18: routestats.v1.ReadRouteLogsResponse.CursorsEntry
-		nil,                              // 19: routestats.v1.ReadAccessLogRequest.ServicesEntry
-		(*durationpb.Duration)(nil),      // 20: google.protobuf.Duration
-		(*v1.HostRoute)(nil),             // 21: cluster.v1.HostRoute
-		(*timestamppb.Timestamp)(nil),    // 22: google.protobuf.Timestamp
+		(*RequestHistory)(nil),           // 10: routestats.v1.RequestHistory
+		(*RequestPeriod)(nil),            // 11: routestats.v1.RequestPeriod
+		(*ReadRouteLogsRequest)(nil),     // 12: routestats.v1.ReadRouteLogsRequest
+		(*ReadRouteLogsResponse)(nil),    // 13: routestats.v1.ReadRouteLogsResponse
+		(*Cursor)(nil),                   // 14: routestats.v1.Cursor
+		(*AccessLogEntry)(nil),           // 15: routestats.v1.AccessLogEntry
+		(*ReadAccessLogRequest)(nil),     // 16: routestats.v1.ReadAccessLogRequest
+		(*ReadAccessLogResponse)(nil),    // 17: routestats.v1.ReadAccessLogResponse
+		nil,                              // 18: routestats.v1.RouteTraffic.TasksEntry
+		nil,                              // 19: routestats.v1.ReadRouteLogsRequest.CursorsEntry
+		nil,                              // 20: routestats.v1.ReadRouteLogsResponse.CursorsEntry
+		nil,                              // 21: routestats.v1.ReadAccessLogRequest.ServicesEntry
+		(*durationpb.Duration)(nil),      // 22: google.protobuf.Duration
+		(*v1.HostRoute)(nil),             // 23: cluster.v1.HostRoute
+		(*timestamppb.Timestamp)(nil),    // 24: google.protobuf.Timestamp
 	}
 )
 
 var file_routestats_v1_routestats_proto_depIdxs = []int32{
-	20, // 0: routestats.v1.GetRouteStatsRequest.window:type_name -> google.protobuf.Duration
+	22, // 0: routestats.v1.GetRouteStatsRequest.window:type_name -> google.protobuf.Duration
 	2,  // 1: routestats.v1.GetRouteStatsResponse.routes:type_name -> routestats.v1.RouteStats
-	21, // 2: routestats.v1.RouteStats.route:type_name -> cluster.v1.HostRoute
+	23, // 2: routestats.v1.RouteStats.route:type_name -> cluster.v1.HostRoute
 	3,  // 3: routestats.v1.RouteStats.counts:type_name -> routestats.v1.Counts
 	4,  // 4: routestats.v1.Counts.outcomes:type_name -> routestats.v1.Outcomes
-	20, // 5: routestats.v1.MeasureRoutesRequest.window:type_name -> google.protobuf.Duration
+	22, // 5: routestats.v1.MeasureRoutesRequest.window:type_name -> google.protobuf.Duration
 	9,  // 6: routestats.v1.MeasureRoutesResponse.routes:type_name -> routestats.v1.RouteTraffic
 	3,  // 7: routestats.v1.RouteTraffic.counts:type_name -> routestats.v1.Counts
 	4,  // 8: routestats.v1.RouteTraffic.recent:type_name -> routestats.v1.Outcomes
 	4,  // 9: routestats.v1.RouteTraffic.latest:type_name -> routestats.v1.Outcomes
-	16, // 10: routestats.v1.RouteTraffic.tasks:type_name -> routestats.v1.RouteTraffic.TasksEntry
-	22, // 11: routestats.v1.ReadRouteLogsRequest.since:type_name -> google.protobuf.Timestamp
-	17, // 12: routestats.v1.ReadRouteLogsRequest.cursors:type_name -> routestats.v1.ReadRouteLogsRequest.CursorsEntry
-	13, // 13: routestats.v1.ReadRouteLogsResponse.entries:type_name -> routestats.v1.AccessLogEntry
-	18, // 14: routestats.v1.ReadRouteLogsResponse.cursors:type_name -> routestats.v1.ReadRouteLogsResponse.CursorsEntry
-	22, // 15: routestats.v1.ReadRouteLogsResponse.read_at:type_name -> google.protobuf.Timestamp
-	22, // 16: routestats.v1.AccessLogEntry.at:type_name -> google.protobuf.Timestamp
-	20, // 17: routestats.v1.AccessLogEntry.duration:type_name -> google.protobuf.Duration
-	12, // 18: routestats.v1.AccessLogEntry.next:type_name -> routestats.v1.Cursor
-	22, // 19: routestats.v1.ReadAccessLogRequest.since:type_name -> google.protobuf.Timestamp
-	19, // 20: routestats.v1.ReadAccessLogRequest.services:type_name -> routestats.v1.ReadAccessLogRequest.ServicesEntry
-	12, // 21: routestats.v1.ReadAccessLogRequest.cursor:type_name -> routestats.v1.Cursor
-	13, // 22: routestats.v1.ReadAccessLogResponse.entries:type_name -> routestats.v1.AccessLogEntry
-	12, // 23: routestats.v1.ReadAccessLogResponse.start:type_name -> routestats.v1.Cursor
-	12, // 24: routestats.v1.ReadAccessLogResponse.end:type_name -> routestats.v1.Cursor
-	4,  // 25: routestats.v1.RouteTraffic.TasksEntry.value:type_name -> routestats.v1.Outcomes
-	12, // 26: routestats.v1.ReadRouteLogsRequest.CursorsEntry.value:type_name -> routestats.v1.Cursor
-	12, // 27: routestats.v1.ReadRouteLogsResponse.CursorsEntry.value:type_name -> routestats.v1.Cursor
-	22, // 28: routestats.v1.ReadAccessLogRequest.ServicesEntry.value:type_name -> google.protobuf.Timestamp
-	0,  // 29: routestats.v1.RouteStatsService.GetRouteStats:input_type -> routestats.v1.GetRouteStatsRequest
-	10, // 30: routestats.v1.RouteStatsService.ReadRouteLogs:input_type -> routestats.v1.ReadRouteLogsRequest
-	5,  // 31: routestats.v1.RouteStatsService.ListServedRoutes:input_type -> routestats.v1.ListServedRoutesRequest
-	7,  // 32: routestats.v1.ProxyService.MeasureRoutes:input_type -> routestats.v1.MeasureRoutesRequest
-	14, // 33: routestats.v1.ProxyService.ReadAccessLog:input_type -> routestats.v1.ReadAccessLogRequest
-	1,  // 34: routestats.v1.RouteStatsService.GetRouteStats:output_type -> routestats.v1.GetRouteStatsResponse
-	11, // 35: routestats.v1.RouteStatsService.ReadRouteLogs:output_type -> routestats.v1.ReadRouteLogsResponse
-	6,  // 36: routestats.v1.RouteStatsService.ListServedRoutes:output_type -> routestats.v1.ListServedRoutesResponse
-	8,  // 37: routestats.v1.ProxyService.MeasureRoutes:output_type -> routestats.v1.MeasureRoutesResponse
-	15, // 38: routestats.v1.ProxyService.ReadAccessLog:output_type -> routestats.v1.ReadAccessLogResponse
-	34, // [34:39] is the sub-list for method output_type
-	29, // [29:34] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	18, // 10: routestats.v1.RouteTraffic.tasks:type_name -> routestats.v1.RouteTraffic.TasksEntry
+	10, // 11: routestats.v1.RouteTraffic.history:type_name -> routestats.v1.RequestHistory
+	22, // 12: routestats.v1.RequestHistory.age:type_name -> google.protobuf.Duration
+	22, // 13: routestats.v1.RequestHistory.served_age:type_name -> google.protobuf.Duration
+	22, // 14: routestats.v1.RequestHistory.failed_age:type_name -> google.protobuf.Duration
+	11, // 15: routestats.v1.RequestHistory.periods:type_name -> routestats.v1.RequestPeriod
+	22, // 16: routestats.v1.RequestPeriod.age:type_name -> google.protobuf.Duration
+	24, // 17: routestats.v1.ReadRouteLogsRequest.since:type_name -> google.protobuf.Timestamp
+	19, // 18: routestats.v1.ReadRouteLogsRequest.cursors:type_name -> routestats.v1.ReadRouteLogsRequest.CursorsEntry
+	15, // 19: routestats.v1.ReadRouteLogsResponse.entries:type_name -> routestats.v1.AccessLogEntry
+	20, // 20: routestats.v1.ReadRouteLogsResponse.cursors:type_name -> routestats.v1.ReadRouteLogsResponse.CursorsEntry
+	24, // 21: routestats.v1.ReadRouteLogsResponse.read_at:type_name -> google.protobuf.Timestamp
+	24, // 22: routestats.v1.AccessLogEntry.at:type_name -> google.protobuf.Timestamp
+	22, // 23: routestats.v1.AccessLogEntry.duration:type_name -> google.protobuf.Duration
+	14, // 24: routestats.v1.AccessLogEntry.next:type_name -> routestats.v1.Cursor
+	24, // 25: routestats.v1.ReadAccessLogRequest.since:type_name -> google.protobuf.Timestamp
+	21, // 26: routestats.v1.ReadAccessLogRequest.services:type_name -> routestats.v1.ReadAccessLogRequest.ServicesEntry
+	14, // 27: routestats.v1.ReadAccessLogRequest.cursor:type_name -> routestats.v1.Cursor
+	15, // 28: routestats.v1.ReadAccessLogResponse.entries:type_name -> routestats.v1.AccessLogEntry
+	14, // 29: routestats.v1.ReadAccessLogResponse.start:type_name -> routestats.v1.Cursor
+	14, // 30: routestats.v1.ReadAccessLogResponse.end:type_name -> routestats.v1.Cursor
+	4,  // 31: routestats.v1.RouteTraffic.TasksEntry.value:type_name -> routestats.v1.Outcomes
+	14, // 32: routestats.v1.ReadRouteLogsRequest.CursorsEntry.value:type_name -> routestats.v1.Cursor
+	14, // 33: routestats.v1.ReadRouteLogsResponse.CursorsEntry.value:type_name -> routestats.v1.Cursor
+	24, // 34: routestats.v1.ReadAccessLogRequest.ServicesEntry.value:type_name -> google.protobuf.Timestamp
+	0,  // 35: routestats.v1.RouteStatsService.GetRouteStats:input_type -> routestats.v1.GetRouteStatsRequest
+	12, // 36: routestats.v1.RouteStatsService.ReadRouteLogs:input_type -> routestats.v1.ReadRouteLogsRequest
+	5,  // 37: routestats.v1.RouteStatsService.ListServedRoutes:input_type -> routestats.v1.ListServedRoutesRequest
+	7,  // 38: routestats.v1.ProxyService.MeasureRoutes:input_type -> routestats.v1.MeasureRoutesRequest
+	16, // 39: routestats.v1.ProxyService.ReadAccessLog:input_type -> routestats.v1.ReadAccessLogRequest
+	1,  // 40: routestats.v1.RouteStatsService.GetRouteStats:output_type -> routestats.v1.GetRouteStatsResponse
+	13, // 41: routestats.v1.RouteStatsService.ReadRouteLogs:output_type -> routestats.v1.ReadRouteLogsResponse
+	6,  // 42: routestats.v1.RouteStatsService.ListServedRoutes:output_type -> routestats.v1.ListServedRoutesResponse
+	8,  // 43: routestats.v1.ProxyService.MeasureRoutes:output_type -> routestats.v1.MeasureRoutesResponse
+	17, // 44: routestats.v1.ProxyService.ReadAccessLog:output_type -> routestats.v1.ReadAccessLogResponse
+	40, // [40:45] is the sub-list for method output_type
+	35, // [35:40] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_routestats_v1_routestats_proto_init() }
@@ -1399,15 +1627,15 @@ func file_routestats_v1_routestats_proto_init() {
 	if File_routestats_v1_routestats_proto != nil {
 		return
 	}
-	file_routestats_v1_routestats_proto_msgTypes[10].OneofWrappers = []any{}
-	file_routestats_v1_routestats_proto_msgTypes[14].OneofWrappers = []any{}
+	file_routestats_v1_routestats_proto_msgTypes[12].OneofWrappers = []any{}
+	file_routestats_v1_routestats_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_routestats_v1_routestats_proto_rawDesc), len(file_routestats_v1_routestats_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

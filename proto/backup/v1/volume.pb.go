@@ -396,8 +396,10 @@ type VolumeBackup struct {
 	Reasons []string `protobuf:"bytes,10,rep,name=reasons,proto3" json:"reasons,omitempty"`
 	// test_passed_at and test_failed_at are set if this backup is the last one that passed or failed a backup test. In the
 	// list of each volume's last backup, they also refer to the earlier backups of the same copy.
-	TestPassedAt  *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=test_passed_at,json=testPassedAt,proto3" json:"test_passed_at,omitempty"`
-	TestFailedAt  *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=test_failed_at,json=testFailedAt,proto3" json:"test_failed_at,omitempty"`
+	TestPassedAt *timestamppb.Timestamp `protobuf:"bytes,30,opt,name=test_passed_at,json=testPassedAt,proto3" json:"test_passed_at,omitempty"`
+	TestFailedAt *timestamppb.Timestamp `protobuf:"bytes,31,opt,name=test_failed_at,json=testFailedAt,proto3" json:"test_failed_at,omitempty"`
+	// stack is the stack that owned the volume at its last backup. Only the list of each volume's last backup has it.
+	Stack         string `protobuf:"bytes,80,opt,name=stack,proto3" json:"stack,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -479,6 +481,13 @@ func (x *VolumeBackup) GetTestFailedAt() *timestamppb.Timestamp {
 		return x.TestFailedAt
 	}
 	return nil
+}
+
+func (x *VolumeBackup) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
 }
 
 type ListVolumeBackupFilesRequest struct {
@@ -1224,7 +1233,7 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\x18ListVolumeBackupsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
 	"\x19ListVolumeBackupsResponse\x121\n" +
-	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\xb0\x02\n" +
+	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\xc6\x02\n" +
 	"\fVolumeBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x16\n" +
@@ -1233,7 +1242,8 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\areasons\x18\n" +
 	" \x03(\tR\areasons\x12@\n" +
 	"\x0etest_passed_at\x18\x1e \x01(\v2\x1a.google.protobuf.TimestampR\ftestPassedAt\x12@\n" +
-	"\x0etest_failed_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\ftestFailedAt\"\x88\x01\n" +
+	"\x0etest_failed_at\x18\x1f \x01(\v2\x1a.google.protobuf.TimestampR\ftestFailedAt\x12\x14\n" +
+	"\x05stack\x18P \x01(\tR\x05stack\"\x88\x01\n" +
 	"\x1cListVolumeBackupFilesRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x1c\n" +
 	"\x06backup\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06backup\x12\x12\n" +

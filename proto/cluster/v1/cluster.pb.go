@@ -986,8 +986,11 @@ type ClusterSecrets struct {
 	JoinTokens []*JoinToken `protobuf:"bytes,150,rep,name=join_tokens,json=joinTokens,proto3" json:"join_tokens,omitempty"`
 	// held_snapshots are those of removed services, oldest first. Set by the state machine.
 	HeldSnapshots []*HeldSnapshots `protobuf:"bytes,160,rep,name=held_snapshots,json=heldSnapshots,proto3" json:"held_snapshots,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// foreign_repositories are the sources of the unfinished restores from another cluster's backups, by the name of the
+	// restored volume. Set by the state machine.
+	ForeignRepositories map[string]*ForeignRepository `protobuf:"bytes,170,rep,name=foreign_repositories,json=foreignRepositories,proto3" json:"foreign_repositories,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *ClusterSecrets) Reset() {
@@ -1146,6 +1149,13 @@ func (x *ClusterSecrets) GetHeldSnapshots() []*HeldSnapshots {
 	return nil
 }
 
+func (x *ClusterSecrets) GetForeignRepositories() map[string]*ForeignRepository {
+	if x != nil {
+		return x.ForeignRepositories
+	}
+	return nil
+}
+
 // JoinToken is a join token that a user has created. Its secret is not stored.
 type JoinToken struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1254,6 +1264,69 @@ func (x *JoinToken) GetJoining() bool {
 	return false
 }
 
+// ForeignRepository is the repository of a volume of another cluster. It is only read.
+type ForeignRepository struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// origin and origin_key are as in DataRestore.
+	Origin    *BackupSpec `protobuf:"bytes,1,opt,name=origin,proto3" json:"origin,omitempty"`
+	OriginKey []byte      `protobuf:"bytes,2,opt,name=origin_key,json=originKey,proto3" json:"origin_key,omitempty"`
+	// locations has one entry for each backup key of that cluster, newest first.
+	Locations     []*ForeignRepository_Location `protobuf:"bytes,3,rep,name=locations,proto3" json:"locations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForeignRepository) Reset() {
+	*x = ForeignRepository{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForeignRepository) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForeignRepository) ProtoMessage() {}
+
+func (x *ForeignRepository) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForeignRepository.ProtoReflect.Descriptor instead.
+func (*ForeignRepository) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ForeignRepository) GetOrigin() *BackupSpec {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
+func (x *ForeignRepository) GetOriginKey() []byte {
+	if x != nil {
+		return x.OriginKey
+	}
+	return nil
+}
+
+func (x *ForeignRepository) GetLocations() []*ForeignRepository_Location {
+	if x != nil {
+		return x.Locations
+	}
+	return nil
+}
+
 // DataRestore is the part of a cluster's restore that belongs to no volume.
 type DataRestore struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1271,7 +1344,7 @@ type DataRestore struct {
 
 func (x *DataRestore) Reset() {
 	*x = DataRestore{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1356,7 @@ func (x *DataRestore) String() string {
 func (*DataRestore) ProtoMessage() {}
 
 func (x *DataRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[10]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1369,7 @@ func (x *DataRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRestore.ProtoReflect.Descriptor instead.
 func (*DataRestore) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DataRestore) GetOrigin() *BackupSpec {
@@ -1341,7 +1414,7 @@ type RouteKeys struct {
 
 func (x *RouteKeys) Reset() {
 	*x = RouteKeys{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1426,7 @@ func (x *RouteKeys) String() string {
 func (*RouteKeys) ProtoMessage() {}
 
 func (x *RouteKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[11]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1439,7 @@ func (x *RouteKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteKeys.ProtoReflect.Descriptor instead.
 func (*RouteKeys) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RouteKeys) GetCa() []byte {
@@ -1405,7 +1478,7 @@ type TokenKeys struct {
 
 func (x *TokenKeys) Reset() {
 	*x = TokenKeys{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1490,7 @@ func (x *TokenKeys) String() string {
 func (*TokenKeys) ProtoMessage() {}
 
 func (x *TokenKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[12]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1503,7 @@ func (x *TokenKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenKeys.ProtoReflect.Descriptor instead.
 func (*TokenKeys) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TokenKeys) GetCurrent() []byte {
@@ -1472,7 +1545,7 @@ type HeldSnapshots struct {
 
 func (x *HeldSnapshots) Reset() {
 	*x = HeldSnapshots{}
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1557,7 @@ func (x *HeldSnapshots) String() string {
 func (*HeldSnapshots) ProtoMessage() {}
 
 func (x *HeldSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_cluster_proto_msgTypes[13]
+	mi := &file_cluster_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1570,7 @@ func (x *HeldSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeldSnapshots.ProtoReflect.Descriptor instead.
 func (*HeldSnapshots) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HeldSnapshots) GetNames() []string {
@@ -1512,6 +1585,58 @@ func (x *HeldSnapshots) GetVolumes() []string {
 		return x.Volumes
 	}
 	return nil
+}
+
+type ForeignRepository_Location struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Password      string                 `protobuf:"bytes,2,opt,name=password,proto3" json:"password,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForeignRepository_Location) Reset() {
+	*x = ForeignRepository_Location{}
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForeignRepository_Location) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForeignRepository_Location) ProtoMessage() {}
+
+func (x *ForeignRepository_Location) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_cluster_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForeignRepository_Location.ProtoReflect.Descriptor instead.
+func (*ForeignRepository_Location) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_cluster_proto_rawDescGZIP(), []int{10, 0}
+}
+
+func (x *ForeignRepository_Location) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *ForeignRepository_Location) GetPassword() string {
+	if x != nil {
+		return x.Password
+	}
+	return ""
 }
 
 var File_cluster_v1_cluster_proto protoreflect.FileDescriptor
@@ -1613,7 +1738,7 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\vRemovedNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x129\n" +
 	"\n" +
-	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\x8d\b\n" +
+	"expires_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\"\xe3\t\n" +
 	"\x0eClusterSecrets\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12#\n" +
 	"\vroot_ca_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\trootCaKey\x120\n" +
@@ -1638,10 +1763,14 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\x0fpublished_hosts\x18\x82\x01 \x03(\v2..cluster.v1.ClusterSecrets.PublishedHostsEntryB\x04\xe0\xf9\x18\x05R\x0epublishedHosts\x12=\n" +
 	"\vjoin_tokens\x18\x96\x01 \x03(\v2\x15.cluster.v1.JoinTokenB\x04\xe0\xf9\x18\x05R\n" +
 	"joinTokens\x12G\n" +
-	"\x0eheld_snapshots\x18\xa0\x01 \x03(\v2\x19.cluster.v1.HeldSnapshotsB\x04\xe0\xf9\x18\x06R\rheldSnapshots\x1aA\n" +
+	"\x0eheld_snapshots\x18\xa0\x01 \x03(\v2\x19.cluster.v1.HeldSnapshotsB\x04\xe0\xf9\x18\x06R\rheldSnapshots\x12m\n" +
+	"\x14foreign_repositories\x18\xaa\x01 \x03(\v23.cluster.v1.ClusterSecrets.ForeignRepositoriesEntryB\x04\xe0\xf9\x18\aR\x13foreignRepositories\x1aA\n" +
 	"\x13PublishedHostsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ae\n" +
+	"\x18ForeignRepositoriesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x123\n" +
+	"\x05value\x18\x02 \x01(\v2\x1d.cluster.v1.ForeignRepositoryR\x05value:\x028\x01\"\xfd\x02\n" +
 	"\tJoinToken\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12(\n" +
 	"\x04role\x18\x02 \x01(\x0e2\x14.cluster.v1.NodeRoleR\x04role\x129\n" +
@@ -1655,7 +1784,15 @@ const file_cluster_v1_cluster_proto_rawDesc = "" +
 	"\ajoining\x18\b \x01(\bR\ajoining\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xaf\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xee\x01\n" +
+	"\x11ForeignRepository\x12.\n" +
+	"\x06origin\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +
+	"\n" +
+	"origin_key\x18\x02 \x01(\fB\x03\x80\x01\x01R\toriginKey\x12D\n" +
+	"\tlocations\x18\x03 \x03(\v2&.cluster.v1.ForeignRepository.LocationR\tlocations\x1a?\n" +
+	"\bLocation\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x1f\n" +
+	"\bpassword\x18\x02 \x01(\tB\x03\x80\x01\x01R\bpassword\"\xaf\x01\n" +
 	"\vDataRestore\x12.\n" +
 	"\x06origin\x18\x01 \x01(\v2\x16.cluster.v1.BackupSpecR\x06origin\x12\"\n" +
 	"\n" +
@@ -1695,86 +1832,93 @@ func file_cluster_v1_cluster_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_cluster_proto_msgTypes  = make([]protoimpl.MessageInfo, 18)
+	file_cluster_v1_cluster_proto_msgTypes  = make([]protoimpl.MessageInfo, 21)
 	file_cluster_v1_cluster_proto_goTypes   = []any{
-		ACMEDNS_Provider(0),           // 0: cluster.v1.ACMEDNS.Provider
-		(*Cluster)(nil),               // 1: cluster.v1.Cluster
-		(*RootRotation)(nil),          // 2: cluster.v1.RootRotation
-		(*ExternalCA)(nil),            // 3: cluster.v1.ExternalCA
-		(*AddrPool)(nil),              // 4: cluster.v1.AddrPool
-		(*ClusterSpec)(nil),           // 5: cluster.v1.ClusterSpec
-		(*ACME)(nil),                  // 6: cluster.v1.ACME
-		(*ACMEDNS)(nil),               // 7: cluster.v1.ACMEDNS
-		(*RemovedNode)(nil),           // 8: cluster.v1.RemovedNode
-		(*ClusterSecrets)(nil),        // 9: cluster.v1.ClusterSecrets
-		(*JoinToken)(nil),             // 10: cluster.v1.JoinToken
-		(*DataRestore)(nil),           // 11: cluster.v1.DataRestore
-		(*RouteKeys)(nil),             // 12: cluster.v1.RouteKeys
-		(*TokenKeys)(nil),             // 13: cluster.v1.TokenKeys
-		(*HeldSnapshots)(nil),         // 14: cluster.v1.HeldSnapshots
-		nil,                           // 15: cluster.v1.ExternalCA.OptionsEntry
-		nil,                           // 16: cluster.v1.ClusterSpec.LabelsEntry
-		nil,                           // 17: cluster.v1.ClusterSecrets.PublishedHostsEntry
-		nil,                           // 18: cluster.v1.JoinToken.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
-		(*BackupSchedule)(nil),        // 20: cluster.v1.BackupSchedule
-		(*RetentionRecord)(nil),       // 21: cluster.v1.RetentionRecord
-		(*Recovery)(nil),              // 22: cluster.v1.Recovery
-		(*durationpb.Duration)(nil),   // 23: google.protobuf.Duration
-		(*UsedToken)(nil),             // 24: cluster.v1.UsedToken
-		(*OIDC)(nil),                  // 25: cluster.v1.OIDC
-		(*Route)(nil),                 // 26: cluster.v1.Route
-		NodeRole(0),                   // 27: cluster.v1.NodeRole
-		(*BackupSpec)(nil),            // 28: cluster.v1.BackupSpec
-		(*NodeImage)(nil),             // 29: cluster.v1.NodeImage
+		ACMEDNS_Provider(0),                // 0: cluster.v1.ACMEDNS.Provider
+		(*Cluster)(nil),                    // 1: cluster.v1.Cluster
+		(*RootRotation)(nil),               // 2: cluster.v1.RootRotation
+		(*ExternalCA)(nil),                 // 3: cluster.v1.ExternalCA
+		(*AddrPool)(nil),                   // 4: cluster.v1.AddrPool
+		(*ClusterSpec)(nil),                // 5: cluster.v1.ClusterSpec
+		(*ACME)(nil),                       // 6: cluster.v1.ACME
+		(*ACMEDNS)(nil),                    // 7: cluster.v1.ACMEDNS
+		(*RemovedNode)(nil),                // 8: cluster.v1.RemovedNode
+		(*ClusterSecrets)(nil),             // 9: cluster.v1.ClusterSecrets
+		(*JoinToken)(nil),                  // 10: cluster.v1.JoinToken
+		(*ForeignRepository)(nil),          // 11: cluster.v1.ForeignRepository
+		(*DataRestore)(nil),                // 12: cluster.v1.DataRestore
+		(*RouteKeys)(nil),                  // 13: cluster.v1.RouteKeys
+		(*TokenKeys)(nil),                  // 14: cluster.v1.TokenKeys
+		(*HeldSnapshots)(nil),              // 15: cluster.v1.HeldSnapshots
+		nil,                                // 16: cluster.v1.ExternalCA.OptionsEntry
+		nil,                                // 17: cluster.v1.ClusterSpec.LabelsEntry
+		nil,                                // 18: cluster.v1.ClusterSecrets.PublishedHostsEntry
+		nil,                                // 19: cluster.v1.ClusterSecrets.ForeignRepositoriesEntry
+		nil,                                // 20: cluster.v1.JoinToken.LabelsEntry
+		(*ForeignRepository_Location)(nil), // 21: cluster.v1.ForeignRepository.Location
+		(*timestamppb.Timestamp)(nil),      // 22: google.protobuf.Timestamp
+		(*BackupSchedule)(nil),             // 23: cluster.v1.BackupSchedule
+		(*RetentionRecord)(nil),            // 24: cluster.v1.RetentionRecord
+		(*Recovery)(nil),                   // 25: cluster.v1.Recovery
+		(*durationpb.Duration)(nil),        // 26: google.protobuf.Duration
+		(*UsedToken)(nil),                  // 27: cluster.v1.UsedToken
+		(*OIDC)(nil),                       // 28: cluster.v1.OIDC
+		(*Route)(nil),                      // 29: cluster.v1.Route
+		NodeRole(0),                        // 30: cluster.v1.NodeRole
+		(*BackupSpec)(nil),                 // 31: cluster.v1.BackupSpec
+		(*NodeImage)(nil),                  // 32: cluster.v1.NodeImage
 	}
 )
 
 var file_cluster_v1_cluster_proto_depIdxs = []int32{
-	19, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
-	19, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
+	22, // 0: cluster.v1.Cluster.created_at:type_name -> google.protobuf.Timestamp
+	22, // 1: cluster.v1.Cluster.updated_at:type_name -> google.protobuf.Timestamp
 	5,  // 2: cluster.v1.Cluster.spec:type_name -> cluster.v1.ClusterSpec
 	2,  // 3: cluster.v1.Cluster.root_rotation:type_name -> cluster.v1.RootRotation
-	20, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
-	21, // 5: cluster.v1.Cluster.backup_retention:type_name -> cluster.v1.RetentionRecord
-	22, // 6: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
-	19, // 7: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
+	23, // 4: cluster.v1.Cluster.backups:type_name -> cluster.v1.BackupSchedule
+	24, // 5: cluster.v1.Cluster.backup_retention:type_name -> cluster.v1.RetentionRecord
+	25, // 6: cluster.v1.Cluster.recovery:type_name -> cluster.v1.Recovery
+	22, // 7: cluster.v1.Cluster.spent_id_tokens:type_name -> google.protobuf.Timestamp
 	8,  // 8: cluster.v1.Cluster.removed_nodes:type_name -> cluster.v1.RemovedNode
-	23, // 9: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
+	26, // 9: cluster.v1.Cluster.longest_cert_expiry:type_name -> google.protobuf.Duration
 	4,  // 10: cluster.v1.Cluster.addr_pools:type_name -> cluster.v1.AddrPool
-	24, // 11: cluster.v1.Cluster.used_tokens:type_name -> cluster.v1.UsedToken
-	15, // 12: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
-	23, // 13: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
-	23, // 14: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
+	27, // 11: cluster.v1.Cluster.used_tokens:type_name -> cluster.v1.UsedToken
+	16, // 12: cluster.v1.ExternalCA.options:type_name -> cluster.v1.ExternalCA.OptionsEntry
+	26, // 13: cluster.v1.ClusterSpec.heartbeat_period:type_name -> google.protobuf.Duration
+	26, // 14: cluster.v1.ClusterSpec.cert_expiry:type_name -> google.protobuf.Duration
 	3,  // 15: cluster.v1.ClusterSpec.external_cas:type_name -> cluster.v1.ExternalCA
-	25, // 16: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
-	23, // 17: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
-	16, // 18: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
+	28, // 16: cluster.v1.ClusterSpec.oidc:type_name -> cluster.v1.OIDC
+	26, // 17: cluster.v1.ClusterSpec.dead_manager_timeout:type_name -> google.protobuf.Duration
+	17, // 18: cluster.v1.ClusterSpec.labels:type_name -> cluster.v1.ClusterSpec.LabelsEntry
 	6,  // 19: cluster.v1.ClusterSpec.acme:type_name -> cluster.v1.ACME
-	26, // 20: cluster.v1.ClusterSpec.dashboard_route:type_name -> cluster.v1.Route
+	29, // 20: cluster.v1.ClusterSpec.dashboard_route:type_name -> cluster.v1.Route
 	7,  // 21: cluster.v1.ACME.dns:type_name -> cluster.v1.ACMEDNS
 	0,  // 22: cluster.v1.ACMEDNS.provider:type_name -> cluster.v1.ACMEDNS.Provider
-	23, // 23: cluster.v1.ACMEDNS.wait:type_name -> google.protobuf.Duration
-	19, // 24: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
-	19, // 25: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
-	12, // 26: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
-	13, // 27: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
-	11, // 28: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
-	17, // 29: cluster.v1.ClusterSecrets.published_hosts:type_name -> cluster.v1.ClusterSecrets.PublishedHostsEntry
+	26, // 23: cluster.v1.ACMEDNS.wait:type_name -> google.protobuf.Duration
+	22, // 24: cluster.v1.RemovedNode.expires_at:type_name -> google.protobuf.Timestamp
+	22, // 25: cluster.v1.ClusterSecrets.gossip_keys_at:type_name -> google.protobuf.Timestamp
+	13, // 26: cluster.v1.ClusterSecrets.route_keys:type_name -> cluster.v1.RouteKeys
+	14, // 27: cluster.v1.ClusterSecrets.token_keys:type_name -> cluster.v1.TokenKeys
+	12, // 28: cluster.v1.ClusterSecrets.data_restore:type_name -> cluster.v1.DataRestore
+	18, // 29: cluster.v1.ClusterSecrets.published_hosts:type_name -> cluster.v1.ClusterSecrets.PublishedHostsEntry
 	10, // 30: cluster.v1.ClusterSecrets.join_tokens:type_name -> cluster.v1.JoinToken
-	14, // 31: cluster.v1.ClusterSecrets.held_snapshots:type_name -> cluster.v1.HeldSnapshots
-	27, // 32: cluster.v1.JoinToken.role:type_name -> cluster.v1.NodeRole
-	18, // 33: cluster.v1.JoinToken.labels:type_name -> cluster.v1.JoinToken.LabelsEntry
-	19, // 34: cluster.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	19, // 35: cluster.v1.JoinToken.used_at:type_name -> google.protobuf.Timestamp
-	28, // 36: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
-	29, // 37: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
-	19, // 38: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	15, // 31: cluster.v1.ClusterSecrets.held_snapshots:type_name -> cluster.v1.HeldSnapshots
+	19, // 32: cluster.v1.ClusterSecrets.foreign_repositories:type_name -> cluster.v1.ClusterSecrets.ForeignRepositoriesEntry
+	30, // 33: cluster.v1.JoinToken.role:type_name -> cluster.v1.NodeRole
+	20, // 34: cluster.v1.JoinToken.labels:type_name -> cluster.v1.JoinToken.LabelsEntry
+	22, // 35: cluster.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	22, // 36: cluster.v1.JoinToken.used_at:type_name -> google.protobuf.Timestamp
+	31, // 37: cluster.v1.ForeignRepository.origin:type_name -> cluster.v1.BackupSpec
+	21, // 38: cluster.v1.ForeignRepository.locations:type_name -> cluster.v1.ForeignRepository.Location
+	31, // 39: cluster.v1.DataRestore.origin:type_name -> cluster.v1.BackupSpec
+	32, // 40: cluster.v1.DataRestore.images:type_name -> cluster.v1.NodeImage
+	22, // 41: cluster.v1.TokenKeys.previous_until:type_name -> google.protobuf.Timestamp
+	11, // 42: cluster.v1.ClusterSecrets.ForeignRepositoriesEntry.value:type_name -> cluster.v1.ForeignRepository
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_cluster_proto_init() }
@@ -1794,7 +1938,7 @@ func file_cluster_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_cluster_proto_rawDesc), len(file_cluster_v1_cluster_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   18,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -15,6 +15,7 @@ import (
 	v1 "github.com/muster/muster/proto/cluster/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 )
 
 const (
@@ -42,7 +43,16 @@ type StartRestoreRequest struct {
 	// host_off asserts that the host of the volume's old writers is powered off, so that their lease does not matter.
 	HostOff bool `protobuf:"varint,12,opt,name=host_off,json=hostOff,proto3" json:"host_off,omitempty"`
 	// if_lost rejects the request unless the volumes are lost, and cancels the restore if their data returns.
-	IfLost        bool `protobuf:"varint,75,opt,name=if_lost,json=ifLost,proto3" json:"if_lost,omitempty"`
+	IfLost bool `protobuf:"varint,75,opt,name=if_lost,json=ifLost,proto3" json:"if_lost,omitempty"`
+	// targets maps the volumes that were backed up to those that get their data, which may exist. It must include name.
+	// The other volumes of the capture are left out.
+	Targets map[string]string `protobuf:"bytes,80,rep,name=targets,proto3" json:"targets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// target_stack is the stack that owns the targets that the restore creates.
+	TargetStack string `protobuf:"bytes,81,opt,name=target_stack,json=targetStack,proto3" json:"target_stack,omitempty"`
+	// before excludes the backups from that time on.
+	Before *timestamppb.Timestamp `protobuf:"bytes,82,opt,name=before,proto3" json:"before,omitempty"`
+	// foreign selects the backups of another cluster. It requires targets.
+	Foreign       *ForeignBackups `protobuf:"bytes,83,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -133,6 +143,229 @@ func (x *StartRestoreRequest) GetIfLost() bool {
 	return false
 }
 
+func (x *StartRestoreRequest) GetTargets() map[string]string {
+	if x != nil {
+		return x.Targets
+	}
+	return nil
+}
+
+func (x *StartRestoreRequest) GetTargetStack() string {
+	if x != nil {
+		return x.TargetStack
+	}
+	return ""
+}
+
+func (x *StartRestoreRequest) GetBefore() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Before
+	}
+	return nil
+}
+
+func (x *StartRestoreRequest) GetForeign() *ForeignBackups {
+	if x != nil {
+		return x.Foreign
+	}
+	return nil
+}
+
+// ForeignBackups gives access to the backups of some volumes of another cluster. Only admins may send it.
+type ForeignBackups struct {
+	state   protoimpl.MessageState   `protogen:"open.v1"`
+	Volumes []*ForeignBackups_Volume `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
+	// recovery is the last recovery of that cluster, if any.
+	Recovery      *v1.Recovery `protobuf:"bytes,2,opt,name=recovery,proto3" json:"recovery,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForeignBackups) Reset() {
+	*x = ForeignBackups{}
+	mi := &file_control_v1_restore_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForeignBackups) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForeignBackups) ProtoMessage() {}
+
+func (x *ForeignBackups) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_restore_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForeignBackups.ProtoReflect.Descriptor instead.
+func (*ForeignBackups) Descriptor() ([]byte, []int) {
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ForeignBackups) GetVolumes() []*ForeignBackups_Volume {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *ForeignBackups) GetRecovery() *v1.Recovery {
+	if x != nil {
+		return x.Recovery
+	}
+	return nil
+}
+
+type RestoreStackRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// name is the volume that was backed up, and backup is the full ID of its backup.
+	Name   string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Backup string `protobuf:"bytes,2,opt,name=backup,proto3" json:"backup,omitempty"`
+	// stack is the stack to deploy or compare. Only a comparison accepts another stack than the backup's.
+	Stack string `protobuf:"bytes,3,opt,name=stack,proto3" json:"stack,omitempty"`
+	// compare_only returns the differences, and neither plans nor changes anything.
+	CompareOnly bool `protobuf:"varint,4,opt,name=compare_only,json=compareOnly,proto3" json:"compare_only,omitempty"`
+	// dry_run returns the plan and changes nothing.
+	DryRun        bool            `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	Foreign       *ForeignBackups `protobuf:"bytes,6,opt,name=foreign,proto3" json:"foreign,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreStackRequest) Reset() {
+	*x = RestoreStackRequest{}
+	mi := &file_control_v1_restore_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreStackRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreStackRequest) ProtoMessage() {}
+
+func (x *RestoreStackRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_restore_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreStackRequest.ProtoReflect.Descriptor instead.
+func (*RestoreStackRequest) Descriptor() ([]byte, []int) {
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RestoreStackRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RestoreStackRequest) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
+}
+
+func (x *RestoreStackRequest) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+func (x *RestoreStackRequest) GetCompareOnly() bool {
+	if x != nil {
+		return x.CompareOnly
+	}
+	return false
+}
+
+func (x *RestoreStackRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *RestoreStackRequest) GetForeign() *ForeignBackups {
+	if x != nil {
+		return x.Foreign
+	}
+	return nil
+}
+
+type RestoreStackResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Plan  *StackPlan             `protobuf:"bytes,1,opt,name=plan,proto3" json:"plan,omitempty"`
+	// warnings describe how the stack differs from the definition after the call.
+	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreStackResponse) Reset() {
+	*x = RestoreStackResponse{}
+	mi := &file_control_v1_restore_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreStackResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreStackResponse) ProtoMessage() {}
+
+func (x *RestoreStackResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_restore_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreStackResponse.ProtoReflect.Descriptor instead.
+func (*RestoreStackResponse) Descriptor() ([]byte, []int) {
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RestoreStackResponse) GetPlan() *StackPlan {
+	if x != nil {
+		return x.Plan
+	}
+	return nil
+}
+
+func (x *RestoreStackResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type StartRestoreResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Volumes []*RestoreView         `protobuf:"bytes,1,rep,name=volumes,proto3" json:"volumes,omitempty"`
@@ -147,7 +380,7 @@ type StartRestoreResponse struct {
 
 func (x *StartRestoreResponse) Reset() {
 	*x = StartRestoreResponse{}
-	mi := &file_control_v1_restore_proto_msgTypes[1]
+	mi := &file_control_v1_restore_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -159,7 +392,7 @@ func (x *StartRestoreResponse) String() string {
 func (*StartRestoreResponse) ProtoMessage() {}
 
 func (x *StartRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[1]
+	mi := &file_control_v1_restore_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -172,7 +405,7 @@ func (x *StartRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRestoreResponse.ProtoReflect.Descriptor instead.
 func (*StartRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{1}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StartRestoreResponse) GetVolumes() []*RestoreView {
@@ -205,7 +438,7 @@ type CancelRestoreRequest struct {
 
 func (x *CancelRestoreRequest) Reset() {
 	*x = CancelRestoreRequest{}
-	mi := &file_control_v1_restore_proto_msgTypes[2]
+	mi := &file_control_v1_restore_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +450,7 @@ func (x *CancelRestoreRequest) String() string {
 func (*CancelRestoreRequest) ProtoMessage() {}
 
 func (x *CancelRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[2]
+	mi := &file_control_v1_restore_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +463,7 @@ func (x *CancelRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRestoreRequest.ProtoReflect.Descriptor instead.
 func (*CancelRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{2}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CancelRestoreRequest) GetName() string {
@@ -248,7 +481,7 @@ type CancelRestoreResponse struct {
 
 func (x *CancelRestoreResponse) Reset() {
 	*x = CancelRestoreResponse{}
-	mi := &file_control_v1_restore_proto_msgTypes[3]
+	mi := &file_control_v1_restore_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -260,7 +493,7 @@ func (x *CancelRestoreResponse) String() string {
 func (*CancelRestoreResponse) ProtoMessage() {}
 
 func (x *CancelRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[3]
+	mi := &file_control_v1_restore_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -273,7 +506,7 @@ func (x *CancelRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRestoreResponse.ProtoReflect.Descriptor instead.
 func (*CancelRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{3}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{6}
 }
 
 type ListRestoresRequest struct {
@@ -284,7 +517,7 @@ type ListRestoresRequest struct {
 
 func (x *ListRestoresRequest) Reset() {
 	*x = ListRestoresRequest{}
-	mi := &file_control_v1_restore_proto_msgTypes[4]
+	mi := &file_control_v1_restore_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -296,7 +529,7 @@ func (x *ListRestoresRequest) String() string {
 func (*ListRestoresRequest) ProtoMessage() {}
 
 func (x *ListRestoresRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[4]
+	mi := &file_control_v1_restore_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -309,7 +542,7 @@ func (x *ListRestoresRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRestoresRequest.ProtoReflect.Descriptor instead.
 func (*ListRestoresRequest) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{4}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{7}
 }
 
 type ListRestoresResponse struct {
@@ -324,7 +557,7 @@ type ListRestoresResponse struct {
 
 func (x *ListRestoresResponse) Reset() {
 	*x = ListRestoresResponse{}
-	mi := &file_control_v1_restore_proto_msgTypes[5]
+	mi := &file_control_v1_restore_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -336,7 +569,7 @@ func (x *ListRestoresResponse) String() string {
 func (*ListRestoresResponse) ProtoMessage() {}
 
 func (x *ListRestoresResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[5]
+	mi := &file_control_v1_restore_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -349,7 +582,7 @@ func (x *ListRestoresResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListRestoresResponse.ProtoReflect.Descriptor instead.
 func (*ListRestoresResponse) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{5}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListRestoresResponse) GetVolumes() []*RestoreView {
@@ -382,7 +615,7 @@ type RestoreView struct {
 
 func (x *RestoreView) Reset() {
 	*x = RestoreView{}
-	mi := &file_control_v1_restore_proto_msgTypes[6]
+	mi := &file_control_v1_restore_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -394,7 +627,7 @@ func (x *RestoreView) String() string {
 func (*RestoreView) ProtoMessage() {}
 
 func (x *RestoreView) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[6]
+	mi := &file_control_v1_restore_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -407,7 +640,7 @@ func (x *RestoreView) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreView.ProtoReflect.Descriptor instead.
 func (*RestoreView) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{6}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RestoreView) GetName() string {
@@ -445,6 +678,67 @@ func (x *RestoreView) GetTotalBytes() int64 {
 	return 0
 }
 
+type ForeignBackups_Volume struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Set        *v1.BackupSet          `protobuf:"bytes,1,opt,name=set,proto3" json:"set,omitempty"`
+	Repository *v1.ForeignRepository  `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"`
+	// definition_keys decrypt the definitions of the stack in that repository.
+	DefinitionKeys [][]byte `protobuf:"bytes,3,rep,name=definition_keys,json=definitionKeys,proto3" json:"definition_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *ForeignBackups_Volume) Reset() {
+	*x = ForeignBackups_Volume{}
+	mi := &file_control_v1_restore_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForeignBackups_Volume) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForeignBackups_Volume) ProtoMessage() {}
+
+func (x *ForeignBackups_Volume) ProtoReflect() protoreflect.Message {
+	mi := &file_control_v1_restore_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForeignBackups_Volume.ProtoReflect.Descriptor instead.
+func (*ForeignBackups_Volume) Descriptor() ([]byte, []int) {
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{1, 0}
+}
+
+func (x *ForeignBackups_Volume) GetSet() *v1.BackupSet {
+	if x != nil {
+		return x.Set
+	}
+	return nil
+}
+
+func (x *ForeignBackups_Volume) GetRepository() *v1.ForeignRepository {
+	if x != nil {
+		return x.Repository
+	}
+	return nil
+}
+
+func (x *ForeignBackups_Volume) GetDefinitionKeys() [][]byte {
+	if x != nil {
+		return x.DefinitionKeys
+	}
+	return nil
+}
+
 type StartRestoreResponse_Candidate struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	BackupId string                 `protobuf:"bytes,1,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
@@ -456,7 +750,7 @@ type StartRestoreResponse_Candidate struct {
 
 func (x *StartRestoreResponse_Candidate) Reset() {
 	*x = StartRestoreResponse_Candidate{}
-	mi := &file_control_v1_restore_proto_msgTypes[7]
+	mi := &file_control_v1_restore_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -468,7 +762,7 @@ func (x *StartRestoreResponse_Candidate) String() string {
 func (*StartRestoreResponse_Candidate) ProtoMessage() {}
 
 func (x *StartRestoreResponse_Candidate) ProtoReflect() protoreflect.Message {
-	mi := &file_control_v1_restore_proto_msgTypes[7]
+	mi := &file_control_v1_restore_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -481,7 +775,7 @@ func (x *StartRestoreResponse_Candidate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartRestoreResponse_Candidate.ProtoReflect.Descriptor instead.
 func (*StartRestoreResponse_Candidate) Descriptor() ([]byte, []int) {
-	return file_control_v1_restore_proto_rawDescGZIP(), []int{1, 0}
+	return file_control_v1_restore_proto_rawDescGZIP(), []int{4, 0}
 }
 
 func (x *StartRestoreResponse_Candidate) GetBackupId() string {
@@ -503,7 +797,7 @@ var File_control_v1_restore_proto protoreflect.FileDescriptor
 const file_control_v1_restore_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/restore.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/restore.proto\"\xd9\x01\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x18cluster/v1/cluster.proto\x1a\x18cluster/v1/restore.proto\x1a\x16control/v1/stack.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xea\x03\n" +
 	"\x13StartRestoreRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x16\n" +
 	"\x06backup\x18\x02 \x01(\tR\x06backup\x12\x19\n" +
@@ -512,7 +806,33 @@ const file_control_v1_restore_proto_rawDesc = "" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x17\n" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x19\n" +
 	"\bhost_off\x18\f \x01(\bR\ahostOff\x12\x17\n" +
-	"\aif_lost\x18K \x01(\bR\x06ifLost\"\xeb\x01\n" +
+	"\aif_lost\x18K \x01(\bR\x06ifLost\x12F\n" +
+	"\atargets\x18P \x03(\v2,.control.v1.StartRestoreRequest.TargetsEntryR\atargets\x12!\n" +
+	"\ftarget_stack\x18Q \x01(\tR\vtargetStack\x122\n" +
+	"\x06before\x18R \x01(\v2\x1a.google.protobuf.TimestampR\x06before\x124\n" +
+	"\aforeign\x18S \x01(\v2\x1a.control.v1.ForeignBackupsR\aforeign\x1a:\n" +
+	"\fTargetsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x02\n" +
+	"\x0eForeignBackups\x12;\n" +
+	"\avolumes\x18\x01 \x03(\v2!.control.v1.ForeignBackups.VolumeR\avolumes\x120\n" +
+	"\brecovery\x18\x02 \x01(\v2\x14.cluster.v1.RecoveryR\brecovery\x1a\x9e\x01\n" +
+	"\x06Volume\x12'\n" +
+	"\x03set\x18\x01 \x01(\v2\x15.cluster.v1.BackupSetR\x03set\x12=\n" +
+	"\n" +
+	"repository\x18\x02 \x01(\v2\x1d.cluster.v1.ForeignRepositoryR\n" +
+	"repository\x12,\n" +
+	"\x0fdefinition_keys\x18\x03 \x03(\fB\x03\x80\x01\x01R\x0edefinitionKeys\"\xdb\x01\n" +
+	"\x13RestoreStackRequest\x12\x18\n" +
+	"\x04name\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\x12\x1c\n" +
+	"\x06backup\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x06backup\x12\x1a\n" +
+	"\x05stack\x18\x03 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x12!\n" +
+	"\fcompare_only\x18\x04 \x01(\bR\vcompareOnly\x12\x17\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x124\n" +
+	"\aforeign\x18\x06 \x01(\v2\x1a.control.v1.ForeignBackupsR\aforeign\"]\n" +
+	"\x14RestoreStackResponse\x12)\n" +
+	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xeb\x01\n" +
 	"\x14StartRestoreResponse\x121\n" +
 	"\avolumes\x18\x01 \x03(\v2\x17.control.v1.RestoreViewR\avolumes\x12\x16\n" +
 	"\x06losses\x18\x02 \x03(\tR\x06losses\x12J\n" +
@@ -537,12 +857,13 @@ const file_control_v1_restore_proto_rawDesc = "" +
 	"\n" +
 	"done_bytes\x18\x04 \x01(\x03R\tdoneBytes\x12\x1f\n" +
 	"\vtotal_bytes\x18\x05 \x01(\x03R\n" +
-	"totalBytes2\xe7\x02\n" +
+	"totalBytes2\xda\x03\n" +
 	"\x0eRestoreService\x12o\n" +
 	"\fStartRestore\x12\x1f.control.v1.StartRestoreRequest\x1a .control.v1.StartRestoreResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
 	"use volume\x12r\n" +
 	"\rCancelRestore\x12 .control.v1.CancelRestoreRequest\x1a!.control.v1.CancelRestoreResponse\"\x1c\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
-	"use volume\x12p\n" +
+	"use volume\x12q\n" +
+	"\fRestoreStack\x12\x1f.control.v1.RestoreStackRequest\x1a .control.v1.RestoreStackResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fdeploy stack\x12p\n" +
 	"\fListRestores\x12\x1f.control.v1.ListRestoresRequest\x1a .control.v1.ListRestoresResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread volumeB\x9c\x01\n" +
 	"\x0ecom.control.v1B\fRestoreProtoP\x01Z3github.com/muster/muster/proto/control/v1;controlv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Control.V1\xca\x02\n" +
@@ -561,37 +882,58 @@ func file_control_v1_restore_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_control_v1_restore_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+	file_control_v1_restore_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 	file_control_v1_restore_proto_goTypes  = []any{
 		(*StartRestoreRequest)(nil),            // 0: control.v1.StartRestoreRequest
-		(*StartRestoreResponse)(nil),           // 1: control.v1.StartRestoreResponse
-		(*CancelRestoreRequest)(nil),           // 2: control.v1.CancelRestoreRequest
-		(*CancelRestoreResponse)(nil),          // 3: control.v1.CancelRestoreResponse
-		(*ListRestoresRequest)(nil),            // 4: control.v1.ListRestoresRequest
-		(*ListRestoresResponse)(nil),           // 5: control.v1.ListRestoresResponse
-		(*RestoreView)(nil),                    // 6: control.v1.RestoreView
-		(*StartRestoreResponse_Candidate)(nil), // 7: control.v1.StartRestoreResponse.Candidate
-		(*v1.VolumeRestore)(nil),               // 8: cluster.v1.VolumeRestore
+		(*ForeignBackups)(nil),                 // 1: control.v1.ForeignBackups
+		(*RestoreStackRequest)(nil),            // 2: control.v1.RestoreStackRequest
+		(*RestoreStackResponse)(nil),           // 3: control.v1.RestoreStackResponse
+		(*StartRestoreResponse)(nil),           // 4: control.v1.StartRestoreResponse
+		(*CancelRestoreRequest)(nil),           // 5: control.v1.CancelRestoreRequest
+		(*CancelRestoreResponse)(nil),          // 6: control.v1.CancelRestoreResponse
+		(*ListRestoresRequest)(nil),            // 7: control.v1.ListRestoresRequest
+		(*ListRestoresResponse)(nil),           // 8: control.v1.ListRestoresResponse
+		(*RestoreView)(nil),                    // 9: control.v1.RestoreView
+		nil,                                    // 10: control.v1.StartRestoreRequest.TargetsEntry
+		(*ForeignBackups_Volume)(nil),          // 11: control.v1.ForeignBackups.Volume
+		(*StartRestoreResponse_Candidate)(nil), // 12: control.v1.StartRestoreResponse.Candidate
+		(*timestamppb.Timestamp)(nil),          // 13: google.protobuf.Timestamp
+		(*v1.Recovery)(nil),                    // 14: cluster.v1.Recovery
+		(*StackPlan)(nil),                      // 15: control.v1.StackPlan
+		(*v1.VolumeRestore)(nil),               // 16: cluster.v1.VolumeRestore
+		(*v1.BackupSet)(nil),                   // 17: cluster.v1.BackupSet
+		(*v1.ForeignRepository)(nil),           // 18: cluster.v1.ForeignRepository
 	}
 )
 
 var file_control_v1_restore_proto_depIdxs = []int32{
-	6, // 0: control.v1.StartRestoreResponse.volumes:type_name -> control.v1.RestoreView
-	7, // 1: control.v1.StartRestoreResponse.candidates:type_name -> control.v1.StartRestoreResponse.Candidate
-	6, // 2: control.v1.ListRestoresResponse.volumes:type_name -> control.v1.RestoreView
-	6, // 3: control.v1.ListRestoresResponse.images:type_name -> control.v1.RestoreView
-	8, // 4: control.v1.RestoreView.restore:type_name -> cluster.v1.VolumeRestore
-	0, // 5: control.v1.RestoreService.StartRestore:input_type -> control.v1.StartRestoreRequest
-	2, // 6: control.v1.RestoreService.CancelRestore:input_type -> control.v1.CancelRestoreRequest
-	4, // 7: control.v1.RestoreService.ListRestores:input_type -> control.v1.ListRestoresRequest
-	1, // 8: control.v1.RestoreService.StartRestore:output_type -> control.v1.StartRestoreResponse
-	3, // 9: control.v1.RestoreService.CancelRestore:output_type -> control.v1.CancelRestoreResponse
-	5, // 10: control.v1.RestoreService.ListRestores:output_type -> control.v1.ListRestoresResponse
-	8, // [8:11] is the sub-list for method output_type
-	5, // [5:8] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	10, // 0: control.v1.StartRestoreRequest.targets:type_name -> control.v1.StartRestoreRequest.TargetsEntry
+	13, // 1: control.v1.StartRestoreRequest.before:type_name -> google.protobuf.Timestamp
+	1,  // 2: control.v1.StartRestoreRequest.foreign:type_name -> control.v1.ForeignBackups
+	11, // 3: control.v1.ForeignBackups.volumes:type_name -> control.v1.ForeignBackups.Volume
+	14, // 4: control.v1.ForeignBackups.recovery:type_name -> cluster.v1.Recovery
+	1,  // 5: control.v1.RestoreStackRequest.foreign:type_name -> control.v1.ForeignBackups
+	15, // 6: control.v1.RestoreStackResponse.plan:type_name -> control.v1.StackPlan
+	9,  // 7: control.v1.StartRestoreResponse.volumes:type_name -> control.v1.RestoreView
+	12, // 8: control.v1.StartRestoreResponse.candidates:type_name -> control.v1.StartRestoreResponse.Candidate
+	9,  // 9: control.v1.ListRestoresResponse.volumes:type_name -> control.v1.RestoreView
+	9,  // 10: control.v1.ListRestoresResponse.images:type_name -> control.v1.RestoreView
+	16, // 11: control.v1.RestoreView.restore:type_name -> cluster.v1.VolumeRestore
+	17, // 12: control.v1.ForeignBackups.Volume.set:type_name -> cluster.v1.BackupSet
+	18, // 13: control.v1.ForeignBackups.Volume.repository:type_name -> cluster.v1.ForeignRepository
+	0,  // 14: control.v1.RestoreService.StartRestore:input_type -> control.v1.StartRestoreRequest
+	5,  // 15: control.v1.RestoreService.CancelRestore:input_type -> control.v1.CancelRestoreRequest
+	2,  // 16: control.v1.RestoreService.RestoreStack:input_type -> control.v1.RestoreStackRequest
+	7,  // 17: control.v1.RestoreService.ListRestores:input_type -> control.v1.ListRestoresRequest
+	4,  // 18: control.v1.RestoreService.StartRestore:output_type -> control.v1.StartRestoreResponse
+	6,  // 19: control.v1.RestoreService.CancelRestore:output_type -> control.v1.CancelRestoreResponse
+	3,  // 20: control.v1.RestoreService.RestoreStack:output_type -> control.v1.RestoreStackResponse
+	8,  // 21: control.v1.RestoreService.ListRestores:output_type -> control.v1.ListRestoresResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_restore_proto_init() }
@@ -599,13 +941,14 @@ func file_control_v1_restore_proto_init() {
 	if File_control_v1_restore_proto != nil {
 		return
 	}
+	file_control_v1_stack_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_control_v1_restore_proto_rawDesc), len(file_control_v1_restore_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,6 +22,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	RestoreService_StartRestore_FullMethodName  = "/control.v1.RestoreService/StartRestore"
 	RestoreService_CancelRestore_FullMethodName = "/control.v1.RestoreService/CancelRestore"
+	RestoreService_RestoreStack_FullMethodName  = "/control.v1.RestoreService/RestoreStack"
 	RestoreService_ListRestores_FullMethodName  = "/control.v1.RestoreService/ListRestores"
 )
 
@@ -36,6 +37,9 @@ type RestoreServiceClient interface {
 	StartRestore(ctx context.Context, in *StartRestoreRequest, opts ...grpc.CallOption) (*StartRestoreResponse, error)
 	// CancelRestore cancels a restore that has not started to install the data, or dismisses a failed restore.
 	CancelRestore(ctx context.Context, in *CancelRestoreRequest, opts ...grpc.CallOption) (*CancelRestoreResponse, error)
+	// RestoreStack deploys the services, networks, secrets and configs that ran on a volume's backup, or compares a stack
+	// with them. It returns NotFound if the backup has no definition of its stack.
+	RestoreStack(ctx context.Context, in *RestoreStackRequest, opts ...grpc.CallOption) (*RestoreStackResponse, error)
 	// ListRestores returns the last restore of each volume, and the restore of the images.
 	ListRestores(ctx context.Context, in *ListRestoresRequest, opts ...grpc.CallOption) (*ListRestoresResponse, error)
 }
@@ -68,6 +72,16 @@ func (c *restoreServiceClient) CancelRestore(ctx context.Context, in *CancelRest
 	return out, nil
 }
 
+func (c *restoreServiceClient) RestoreStack(ctx context.Context, in *RestoreStackRequest, opts ...grpc.CallOption) (*RestoreStackResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RestoreStackResponse)
+	err := c.cc.Invoke(ctx, RestoreService_RestoreStack_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *restoreServiceClient) ListRestores(ctx context.Context, in *ListRestoresRequest, opts ...grpc.CallOption) (*ListRestoresResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListRestoresResponse)
@@ -89,6 +103,9 @@ type RestoreServiceServer interface {
 	StartRestore(context.Context, *StartRestoreRequest) (*StartRestoreResponse, error)
 	// CancelRestore cancels a restore that has not started to install the data, or dismisses a failed restore.
 	CancelRestore(context.Context, *CancelRestoreRequest) (*CancelRestoreResponse, error)
+	// RestoreStack deploys the services, networks, secrets and configs that ran on a volume's backup, or compares a stack
+	// with them. It returns NotFound if the backup has no definition of its stack.
+	RestoreStack(context.Context, *RestoreStackRequest) (*RestoreStackResponse, error)
 	// ListRestores returns the last restore of each volume, and the restore of the images.
 	ListRestores(context.Context, *ListRestoresRequest) (*ListRestoresResponse, error)
 	mustEmbedUnimplementedRestoreServiceServer()
@@ -107,6 +124,10 @@ func (UnimplementedRestoreServiceServer) StartRestore(context.Context, *StartRes
 
 func (UnimplementedRestoreServiceServer) CancelRestore(context.Context, *CancelRestoreRequest) (*CancelRestoreResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelRestore not implemented")
+}
+
+func (UnimplementedRestoreServiceServer) RestoreStack(context.Context, *RestoreStackRequest) (*RestoreStackResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreStack not implemented")
 }
 
 func (UnimplementedRestoreServiceServer) ListRestores(context.Context, *ListRestoresRequest) (*ListRestoresResponse, error) {
@@ -169,6 +190,24 @@ func _RestoreService_CancelRestore_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _RestoreService_RestoreStack_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreStackRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RestoreServiceServer).RestoreStack(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: RestoreService_RestoreStack_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RestoreServiceServer).RestoreStack(ctx, req.(*RestoreStackRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _RestoreService_ListRestores_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListRestoresRequest)
 	if err := dec(in); err != nil {
@@ -201,6 +240,10 @@ var RestoreService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CancelRestore",
 			Handler:    _RestoreService_CancelRestore_Handler,
+		},
+		{
+			MethodName: "RestoreStack",
+			Handler:    _RestoreService_RestoreStack_Handler,
 		},
 		{
 			MethodName: "ListRestores",

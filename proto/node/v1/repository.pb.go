@@ -1362,8 +1362,10 @@ func (x *RestoreImagesResponse) GetResult() *RepositoryResult {
 }
 
 type ListRepositoryRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Repository    *Repository            `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Repository *Repository            `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
+	// definition_of is the ID of the backup whose application includes its stack's definition. The others omit it.
+	DefinitionOf  string `protobuf:"bytes,70,opt,name=definition_of,json=definitionOf,proto3" json:"definition_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1403,6 +1405,13 @@ func (x *ListRepositoryRequest) GetRepository() *Repository {
 		return x.Repository
 	}
 	return nil
+}
+
+func (x *ListRepositoryRequest) GetDefinitionOf() string {
+	if x != nil {
+		return x.DefinitionOf
+	}
+	return ""
 }
 
 type ListRepositoryResponse struct {
@@ -2356,11 +2365,12 @@ const file_node_v1_repository_proto_rawDesc = "" +
 	"\x06images\x18\x02 \x03(\v2\x15.cluster.v1.NodeImageR\x06images\"\x83\x01\n" +
 	"\x15RestoreImagesResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x1b.node.v1.RepositoryProgressR\bprogress\x121\n" +
-	"\x06result\x18\x02 \x01(\v2\x19.node.v1.RepositoryResultR\x06result\"R\n" +
+	"\x06result\x18\x02 \x01(\v2\x19.node.v1.RepositoryResultR\x06result\"w\n" +
 	"\x15ListRepositoryRequest\x129\n" +
 	"\n" +
 	"repository\x18\x01 \x01(\v2\x13.node.v1.RepositoryB\x04\xe0\xf3\x18\x01R\n" +
-	"repository\"M\n" +
+	"repository\x12#\n" +
+	"\rdefinition_of\x18F \x01(\tR\fdefinitionOf\"M\n" +
 	"\x16ListRepositoryResponse\x123\n" +
 	"\abackups\x18\x01 \x03(\v2\x19.node.v1.RepositoryBackupR\abackups\"\xa8\x01\n" +
 	"\x16ListBackupFilesRequest\x129\n" +

@@ -5853,8 +5853,12 @@ type PutVolumeRestores_Item struct {
 	// spec names the volume. The volume is created from it if it does not exist.
 	Spec *v12.VolumeSpec `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
 	// from must equal the volume's current restore.
-	From          *v12.VolumeRestore `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
-	To            *v12.VolumeRestore `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	From *v12.VolumeRestore `protobuf:"bytes,2,opt,name=from,proto3" json:"from,omitempty"`
+	To   *v12.VolumeRestore `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`
+	// policy is that of a volume that the item creates.
+	Policy *v12.VolumePolicy `protobuf:"bytes,70,opt,name=policy,proto3" json:"policy,omitempty"`
+	// foreign is the source of a restore that the item starts. It is stored until the restore ends.
+	Foreign       *v12.ForeignRepository `protobuf:"bytes,71,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5906,6 +5910,20 @@ func (x *PutVolumeRestores_Item) GetFrom() *v12.VolumeRestore {
 func (x *PutVolumeRestores_Item) GetTo() *v12.VolumeRestore {
 	if x != nil {
 		return x.To
+	}
+	return nil
+}
+
+func (x *PutVolumeRestores_Item) GetPolicy() *v12.VolumePolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *PutVolumeRestores_Item) GetForeign() *v12.ForeignRepository {
+	if x != nil {
+		return x.Foreign
 	}
 	return nil
 }
@@ -6141,13 +6159,15 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04from\x18\x02 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x04from\x12,\n" +
 	"\x02to\x18\x03 \x01(\x0e2\x1c.cluster.v1.VolumeMove.PhaseR\x02to\x12\x10\n" +
 	"\x03err\x18\x04 \x01(\tR\x03err\x12\x1c\n" +
-	"\x06synced\x182 \x01(\bB\x04\xe0\xf9\x18\x06R\x06synced\"\xd9\x01\n" +
+	"\x06synced\x182 \x01(\bB\x04\xe0\xf9\x18\x06R\x06synced\"\xd0\x02\n" +
 	"\x11PutVolumeRestores\x125\n" +
-	"\x05items\x18\x01 \x03(\v2\x1f.raft.v1.PutVolumeRestores.ItemR\x05items\x1a\x8c\x01\n" +
+	"\x05items\x18\x01 \x03(\v2\x1f.raft.v1.PutVolumeRestores.ItemR\x05items\x1a\x83\x02\n" +
 	"\x04Item\x12*\n" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x12-\n" +
 	"\x04from\x18\x02 \x01(\v2\x19.cluster.v1.VolumeRestoreR\x04from\x12)\n" +
-	"\x02to\x18\x03 \x01(\v2\x19.cluster.v1.VolumeRestoreR\x02to\"C\n" +
+	"\x02to\x18\x03 \x01(\v2\x19.cluster.v1.VolumeRestoreR\x02to\x126\n" +
+	"\x06policy\x18F \x01(\v2\x18.cluster.v1.VolumePolicyB\x04\xe0\xf9\x18\aR\x06policy\x12=\n" +
+	"\aforeign\x18G \x01(\v2\x1d.cluster.v1.ForeignRepositoryB\x04\xe0\xf9\x18\aR\aforeign\"C\n" +
 	"\x0eSetDataRestore\x121\n" +
 	"\arestore\x18\x01 \x01(\v2\x17.cluster.v1.DataRestoreR\arestore\"?\n" +
 	"\x10ChooseVolumeCopy\x12\x12\n" +
@@ -6530,8 +6550,9 @@ var (
 		(*v12.Notification)(nil),         // 141: cluster.v1.Notification
 		(*v12.Silence)(nil),              // 142: cluster.v1.Silence
 		(*v12.VolumeRestore)(nil),        // 143: cluster.v1.VolumeRestore
-		(*v12.TaskMetadata)(nil),         // 144: cluster.v1.TaskMetadata
-		(*v12.Prerequisites)(nil),        // 145: cluster.v1.Prerequisites
+		(*v12.ForeignRepository)(nil),    // 144: cluster.v1.ForeignRepository
+		(*v12.TaskMetadata)(nil),         // 145: cluster.v1.TaskMetadata
+		(*v12.Prerequisites)(nil),        // 146: cluster.v1.Prerequisites
 	}
 )
 
@@ -6702,15 +6723,17 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	105, // 163: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
 	143, // 164: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
 	143, // 165: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	123, // 166: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	28,  // 167: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	144, // 168: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	145, // 169: raft.v1.ChangeStack.PrerequisitesEntry.value:type_name -> cluster.v1.Prerequisites
-	170, // [170:170] is the sub-list for method output_type
-	170, // [170:170] is the sub-list for method input_type
-	170, // [170:170] is the sub-list for extension type_name
-	170, // [170:170] is the sub-list for extension extendee
-	0,   // [0:170] is the sub-list for field type_name
+	106, // 166: raft.v1.PutVolumeRestores.Item.policy:type_name -> cluster.v1.VolumePolicy
+	144, // 167: raft.v1.PutVolumeRestores.Item.foreign:type_name -> cluster.v1.ForeignRepository
+	123, // 168: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	28,  // 169: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	145, // 170: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	146, // 171: raft.v1.ChangeStack.PrerequisitesEntry.value:type_name -> cluster.v1.Prerequisites
+	172, // [172:172] is the sub-list for method output_type
+	172, // [172:172] is the sub-list for method input_type
+	172, // [172:172] is the sub-list for extension type_name
+	172, // [172:172] is the sub-list for extension extendee
+	0,   // [0:172] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }

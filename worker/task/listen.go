@@ -101,6 +101,7 @@ func (l listenerWatch) discover(ctx context.Context) []uint32 {
 
 func (l listenerWatch) scan(ctx context.Context) (s portScan) {
 	s.published, s.inherited = publishedTargets(l.of), listening.Inherited(l.of)
+	s.isSlow = l.of.GetListenDelay() != nil
 	if l.cfg.Targets != nil {
 		s.routed = listening.Union(convertPorts[uint32](l.cfg.Targets(l.of)))
 	}

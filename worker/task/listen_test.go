@@ -191,6 +191,21 @@ func TestTaskDoesNotWaitForAPortThatWasAlwaysClosed(t *testing.T) {
 	})
 }
 
+// A replica that is still starting passes on only the ports that it has opened so far.
+func TestSlowTaskWaitsForAllPublishedPorts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, one := newNode(t), web(lifecycle.Running)
+		one.Ports, one.ListenedPorts = append(one.Ports, &clusterpb.Port{Published: 8443, Target: 8443}), []uint32{80}
+		one.ListenDelay = durationpb.New(10 * time.Second)
+		n.run(n.fake, one, assigned)
+		defer func() { n.stop() }()
+		time.Sleep(listenTimeout - time.Second)
+		n.want("accepted preparing ready starting")
+		time.Sleep(2 * time.Second)
+		n.want("accepted preparing ready starting running")
+	})
+}
+
 // wantPorts compares the reported ports that the task has listened on, and those that are silent.
 func (n *node) wantPorts(want string) {
 	n.t.Helper()

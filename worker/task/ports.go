@@ -29,15 +29,17 @@ type expectedPorts struct {
 	exposed []uint32
 	// inherited are the ports on which earlier tasks listened.
 	inherited []uint32
+	// isSlow is set if earlier tasks opened ports after their start. One of them may not have opened its last port yet.
+	isSlow bool
 }
 
 func (e expectedPorts) all() []uint32 { return listening.Union(e.published, e.routed, e.exposed) }
 
 // isSatisfied reports whether a task with these silent ports is evidently ready. It must listen on all published ports,
-// or on those that earlier tasks had open. Without published ports, one port is enough, because a balancer
-// or an image may list ports that only some tasks serve.
+// or on those that earlier tasks had open from their start. Without published ports, one port is enough, because a
+// balancer or an image may list ports that only some tasks serve.
 func (e expectedPorts) isSatisfied(silent []uint32) bool {
-	if len(listening.Common(e.published, e.inherited)) > 0 {
+	if len(listening.Common(e.published, e.inherited)) > 0 && !e.isSlow {
 		return len(listening.Common(e.inherited, silent)) == 0
 	}
 	if len(e.published) > 0 {

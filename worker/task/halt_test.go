@@ -1,7 +1,6 @@
 package task
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -29,7 +28,7 @@ func TestPodHaltsForAHostShutdown(t *testing.T) {
 		n.fake.Reboot()
 		n.run(n.fake, kubePod(onFailure), n.saved)
 		n.after(time.Minute, "serving [t1 t1.proxy t1.second] 1101")
-		if got := strings.Join(n.calls("Start")[4:], " "); got != "proxy setup main second" {
+		if got := n.startsAfterLaunch(); got != "proxy setup main second" {
 			n.t.Errorf("started %q, want all containers in order", got)
 		}
 	})

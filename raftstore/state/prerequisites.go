@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/order"
+	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/job"
@@ -85,22 +86,11 @@ func (tx *tx) keepDependentsWaiting(old *clusterpb.Service) {
 	}
 	for _, svc := range slices.Collect(tx.services.with(serviceByDependency, nameKey(name))) {
 		// A service that a stack's rollback recreates has the version of this command.
-		isLater := svc.GetSpecVersion() >= old.GetSpecVersion() && svc.GetSpecVersion() != tx.index && !isRestored(svc)
+		isLater := svc.GetSpecVersion() >= old.GetSpecVersion() && svc.GetSpecVersion() != tx.index && !version.IsRestored(svc)
 		if isLater && svc.GetPrerequisites() == nil && slices.ContainsFunc(svc.GetSpec().GetDependsOn(), awaitsJob) {
 			tx.setPrerequisites(svc, []string{name}, old.GetSpecVersion())
 		}
 	}
-}
-
-// isRestored reports whether a rollback has given a service its spec version. It reads the history, because a job has no
-// rollout.
-func isRestored(svc *clusterpb.Service) bool {
-	for _, r := range slices.Backward(svc.GetHistory()) {
-		if r.GetSpecVersion() != svc.GetSpecVersion() {
-			return r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
-		}
-	}
-	return false
 }
 
 // imageGroupAfter returns the image group of svc, which a write has just changed. A user's rollback takes the others along

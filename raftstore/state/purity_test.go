@@ -20,6 +20,7 @@ func TestImportsArePure(t *testing.T) {
 		"github.com/muster/muster/internal/task/listening",
 		"github.com/muster/muster/internal/task/oneoff",
 		"github.com/muster/muster/internal/task/order",
+		"github.com/muster/muster/internal/task/version",
 		"github.com/muster/muster/internal/kube/kubepod",
 		"github.com/muster/muster/internal/volume/policy",
 		"github.com/muster/muster/internal/volume/policy/snapshothook",

@@ -57,6 +57,17 @@ func All(svc *clusterpb.Service) (all []Version) {
 	return all
 }
 
+// IsRestored reports whether a rollback has given a service its spec version. It reads the history, because a job has no
+// rollout.
+func IsRestored(svc *clusterpb.Service) bool {
+	for _, r := range slices.Backward(svc.GetHistory()) {
+		if r.GetSpecVersion() != svc.GetSpecVersion() {
+			return r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
+		}
+	}
+	return false
+}
+
 // Current returns the last version of [All].
 func Current(svc *clusterpb.Service) Version {
 	all := All(svc)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/kube/kubepod"
+	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -21,15 +22,7 @@ func InRun(t *clusterpb.Task, svc *clusterpb.Service) bool {
 // completedBeforeRollback reports whether a rollback restored the job's task spec and its current run has completed. The
 // run then gains no slots for the restored replica count. A later scale reopens the run, so this no longer applies.
 func completedBeforeRollback(svc *clusterpb.Service) bool {
-	if job.Current(svc.GetJob()).GetState() != job.Completed {
-		return false
-	}
-	for _, r := range slices.Backward(svc.GetHistory()) {
-		if r.GetSpecVersion() != svc.GetSpecVersion() {
-			return r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
-		}
-	}
-	return false
+	return job.Current(svc.GetJob()).GetState() == job.Completed && version.IsRestored(svc)
 }
 
 // Begun reports whether the slot has a task in the job's current run.

@@ -15,16 +15,22 @@ import (
 	raftpb "github.com/muster/muster/proto/raft/v1"
 )
 
-// WaitingServices yields the services that have prerequisites, ordered by ID.
-func WaitingServices(s *State) iter.Seq[*clusterpb.Service] {
-	return objectsOf(s).services.with(serviceWaiting, "")
+// WaitingServices yields the services that have the service with the given ID as a prerequisite, ordered by ID. If there is
+// no such service, as after its removal, it yields all services that have prerequisites.
+func WaitingServices(s *State, id string) iter.Seq[*clusterpb.Service] {
+	awaited, _ := s.Service(id)
+	return objectsOf(s).services.with(serviceWaiting, nameKey(awaited.GetSpec().GetName()))
 }
 
 func prerequisiteIndex(s *clusterpb.Service) []string {
 	if s.GetPrerequisites() == nil {
 		return nil
 	}
-	return []string{""}
+	keys := []string{nameKey("")}
+	for _, name := range s.GetPrerequisites().GetServices() {
+		keys = append(keys, nameKey(name))
+	}
+	return keys
 }
 
 // ClearPrerequisites removes the named prerequisites of a service. The change is skipped if a deploy has replaced them since

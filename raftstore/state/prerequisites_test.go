@@ -27,12 +27,18 @@ func TestPrerequisitesEndOnlyForTheirOwnDeploy(t *testing.T) {
 		{state.ClearPrerequisites(readAt(2), []string{"db"})},
 		{state.ClearPrerequisites(readAt(1), []string{"migrate"})},
 	}))
-	waiting := slices.Collect(state.WaitingServices(s))
+	waiting := slices.Collect(state.WaitingServices(s, ""))
 	if len(waiting) != 1 || !slices.Equal(waiting[0].GetPrerequisites().GetServices(), []string{"migrate"}) {
 		t.Fatalf("got %v, want web, which waits for migrate", waiting)
 	}
+	s = storetest.Apply(t, s, service("s2", "db"), service("s3", "migrate"))
+	for id, want := range map[string]int{"s2": 0, "s3": 1, "removed": 1} {
+		if got := slices.Collect(state.WaitingServices(s, id)); len(got) != want {
+			t.Errorf("a change of %s concerns %d services, want %d", id, len(got), want)
+		}
+	}
 	s = storetest.Apply(t, s, state.ClearPrerequisites(waiting[0], []string{"migrate"}))
-	if waiting = slices.Collect(state.WaitingServices(s)); len(waiting) > 0 {
+	if waiting = slices.Collect(state.WaitingServices(s, "")); len(waiting) > 0 {
 		t.Errorf("%v still waits", waiting)
 	}
 }

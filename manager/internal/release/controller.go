@@ -13,12 +13,16 @@ import (
 func Controller() *control.Controller {
 	return &control.Controller{
 		Name: "prerequisites",
-		Keys: waitingServices,
+		Keys: func(st *state.State) []string { return waitingFor(st, "") },
 		KeysOf: func(st *state.State, ref state.Ref) []string {
 			if ref.Kind != state.KindService {
 				return nil
 			}
-			return waitingServices(st)
+			keys := waitingFor(st, ref.ID)
+			if svc, _ := st.Service(ref.ID); svc.GetPrerequisites() != nil {
+				keys = append(keys, ref.ID)
+			}
+			return keys
 		},
 		Plan: func(st *state.State, id string, _ time.Time) ([]*raftpb.Change, time.Duration) {
 			svc, _ := st.Service(id)
@@ -30,8 +34,8 @@ func Controller() *control.Controller {
 	}
 }
 
-func waitingServices(st *state.State) (ids []string) {
-	for svc := range state.WaitingServices(st) {
+func waitingFor(st *state.State, id string) (ids []string) {
+	for svc := range state.WaitingServices(st, id) {
 		ids = append(ids, svc.GetId())
 	}
 	return ids

@@ -76,7 +76,7 @@ func Controller(id func() string, since time.Time) *control.Controller {
 // rollouts of the dependent services may be waiting for the change.
 func keysOf(s *state.State, ref state.Ref) (keys []string) {
 	if ref.Kind == state.KindService {
-		for svc := range state.WaitingServices(s) {
+		for svc := range state.WaitingServices(s, ref.ID) {
 			keys = append(keys, svc.GetId())
 		}
 	}

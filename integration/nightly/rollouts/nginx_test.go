@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/integration/internal/story"
 	"github.com/muster/muster/integration/load"
+	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
 )
@@ -25,7 +26,7 @@ func startNginxStack(t *testing.T, file string) nginxStack {
 	s.Load(pack.Nginx("nginx:latest"), s.Nodes...)
 	s.deploy(0, file)
 	s.Eventually("the route to serve", fleet.Converge, func() error {
-		if result := s.visitDuring(func() {}); result.Failures > 0 {
+		if result := s.visitDuring(func(func()) {}); result.Failures > 0 {
 			return fmt.Errorf("got %s", result)
 		}
 		return nil
@@ -47,13 +48,22 @@ func (s nginxStack) deploy(status int, file string) string {
 	return out
 }
 
-// visitDuring sends ten requests a second, from 3 s before f until it returns.
-func (s nginxStack) visitDuring(f func()) load.Result {
+// visitDuring sends ten requests a second, from 30 requests before f until it returns. f can wait for 30 more.
+func (s nginxStack) visitDuring(f func(awaitVisits func())) load.Result {
 	dial := fleet.RoundRobin(&s.Clients[0].Namespace, s.Nodes...)
 	visitors := load.Start(load.Config{URLs: []string{"http://shop.test:80/"}, Dial: dial, Interval: 100 * time.Millisecond, Status: http.StatusOK})
 	defer visitors.Stop()
-	time.Sleep(3 * time.Second)
-	f()
+	awaitVisits := func() {
+		want := visitors.Requests() + 30
+		nodes.Eventually(s.t, "more requests", fleet.Converge, func() error {
+			if got := visitors.Requests(); got < want {
+				return fmt.Errorf("%d of %d were sent", got, want)
+			}
+			return nil
+		})
+	}
+	awaitVisits()
+	f(awaitVisits)
 	return visitors.Stop()
 }
 
@@ -90,7 +100,7 @@ services:
 		{"responds with 500", release("80", "return 500"), "with the new version of shop_api", 3, 60},
 		{"works", release("80", "return 200 3"), "shop_api: traffic: passed", 0, 0},
 	} {
-		result := s.visitDuring(func() {
+		result := s.visitDuring(func(func()) {
 			if out := s.deploy(tt.status, tt.file); !strings.Contains(out, tt.report) {
 				t.Errorf("%s: the output lacks %q", tt.name, tt.report)
 			}
@@ -115,11 +125,11 @@ services:
 		return fmt.Sprintf(file, nginxConfig(port, location), order, port)
 	}
 	s := startNginxStack(t, release("80", "return 200 1", "stop-first"))
-	result := s.visitDuring(func() {
+	result := s.visitDuring(func(awaitVisits func()) {
 		s.deploy(0, release("8080", "return 200 2", "stop-first"))
 		s.deploy(0, release("8081", "return 200 3", "start-first"))
 		s.deploy(4, release("8082", "unknown_directive", "start-first"))
-		time.Sleep(3 * time.Second)
+		awaitVisits()
 		s.Nodes[0].MustMuster("stack", "rollback", "shop")
 	})
 	if result.Failures > 0 {

@@ -28,13 +28,15 @@ const (
 type ReceiverSpec_Format int32
 
 const (
-	// UNSPECIFIED selects the format by the URL's host: SLACK for hooks.slack.com, NTFY for ntfy.sh, DISCORD for
-	// Discord's hosts, otherwise JSON.
+	// UNSPECIFIED selects the format by the URL: SLACK for hooks.slack.com, NTFY for ntfy.sh, DISCORD for
+	// Discord's hosts, TELEGRAM for api.telegram.org, EMAIL for an SMTP server, otherwise JSON.
 	ReceiverSpec_FORMAT_UNSPECIFIED ReceiverSpec_Format = 0
 	ReceiverSpec_FORMAT_JSON        ReceiverSpec_Format = 1
 	ReceiverSpec_FORMAT_SLACK       ReceiverSpec_Format = 2
 	ReceiverSpec_FORMAT_NTFY        ReceiverSpec_Format = 3
 	ReceiverSpec_FORMAT_DISCORD     ReceiverSpec_Format = 4
+	ReceiverSpec_FORMAT_EMAIL       ReceiverSpec_Format = 5
+	ReceiverSpec_FORMAT_TELEGRAM    ReceiverSpec_Format = 6
 )
 
 // Enum value maps for ReceiverSpec_Format.
@@ -45,6 +47,8 @@ var (
 		2: "FORMAT_SLACK",
 		3: "FORMAT_NTFY",
 		4: "FORMAT_DISCORD",
+		5: "FORMAT_EMAIL",
+		6: "FORMAT_TELEGRAM",
 	}
 	ReceiverSpec_Format_value = map[string]int32{
 		"FORMAT_UNSPECIFIED": 0,
@@ -52,6 +56,8 @@ var (
 		"FORMAT_SLACK":       2,
 		"FORMAT_NTFY":        3,
 		"FORMAT_DISCORD":     4,
+		"FORMAT_EMAIL":       5,
+		"FORMAT_TELEGRAM":    6,
 	}
 )
 
@@ -82,7 +88,7 @@ func (ReceiverSpec_Format) EnumDescriptor() ([]byte, []int) {
 	return file_cluster_v1_receiver_proto_rawDescGZIP(), []int{1, 0}
 }
 
-// Receiver is an HTTP endpoint that is notified of findings. The API never returns this message.
+// Receiver is an HTTP endpoint or a mailbox that is notified of findings. The API never returns this message.
 type Receiver struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// version is the log index at which the receiver was created.
@@ -95,7 +101,11 @@ type Receiver struct {
 	// queue contains the undelivered notifications, oldest first.
 	Queue []*Notification `protobuf:"bytes,6,rep,name=queue,proto3" json:"queue,omitempty"`
 	// delivered counts the notifications that have left the queue.
-	Delivered     uint64 `protobuf:"varint,7,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	Delivered uint64 `protobuf:"varint,7,opt,name=delivered,proto3" json:"delivered,omitempty"`
+	// deploys_since excludes the deploys from before the receiver was created. It is set if spec.deploys is.
+	DeploysSince *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=deploys_since,json=deploysSince,proto3" json:"deploys_since,omitempty"`
+	// deploys contains the last queued deploy of each stack and service, by DeployResult.id. Its texts are omitted.
+	Deploys       map[string]*DeployResult `protobuf:"bytes,9,rep,name=deploys,proto3" json:"deploys,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -179,6 +189,20 @@ func (x *Receiver) GetDelivered() uint64 {
 	return 0
 }
 
+func (x *Receiver) GetDeploysSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.DeploysSince
+	}
+	return nil
+}
+
+func (x *Receiver) GetDeploys() map[string]*DeployResult {
+	if x != nil {
+		return x.Deploys
+	}
+	return nil
+}
+
 // ReceiverSpec is the configuration of a receiver, except for its URL.
 type ReceiverSpec struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -187,7 +211,9 @@ type ReceiverSpec struct {
 	// heartbeat is the interval between heartbeats. Without it, none are sent.
 	Heartbeat *durationpb.Duration `protobuf:"bytes,3,opt,name=heartbeat,proto3" json:"heartbeat,omitempty"`
 	// errors_only omits the findings that are never more than a warning.
-	ErrorsOnly    bool `protobuf:"varint,4,opt,name=errors_only,json=errorsOnly,proto3" json:"errors_only,omitempty"`
+	ErrorsOnly bool `protobuf:"varint,4,opt,name=errors_only,json=errorsOnly,proto3" json:"errors_only,omitempty"`
+	// deploys adds the result of each deploy and rollback.
+	Deploys       bool `protobuf:"varint,5,opt,name=deploys,proto3" json:"deploys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +272,13 @@ func (x *ReceiverSpec) GetHeartbeat() *durationpb.Duration {
 func (x *ReceiverSpec) GetErrorsOnly() bool {
 	if x != nil {
 		return x.ErrorsOnly
+	}
+	return false
+}
+
+func (x *ReceiverSpec) GetDeploys() bool {
+	if x != nil {
+		return x.Deploys
 	}
 	return false
 }
@@ -337,14 +370,16 @@ func (x *ReceiverStatus) GetRetryAt() *timestamppb.Timestamp {
 	return nil
 }
 
-// Notification reports the start or the end of a finding.
+// Notification reports the start or the end of a finding, or the result of a deploy.
 type Notification struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// finding_id is the same at the start and the end.
 	FindingId string   `protobuf:"bytes,1,opt,name=finding_id,json=findingId,proto3" json:"finding_id,omitempty"`
 	Finding   *Finding `protobuf:"bytes,2,opt,name=finding,proto3" json:"finding,omitempty"`
 	// ended_at is unset at the start.
-	EndedAt       *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	EndedAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=ended_at,json=endedAt,proto3" json:"ended_at,omitempty"`
+	// deploy excludes the other fields.
+	Deploy        *DeployResult `protobuf:"bytes,4,opt,name=deploy,proto3" json:"deploy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -400,12 +435,126 @@ func (x *Notification) GetEndedAt() *timestamppb.Timestamp {
 	return nil
 }
 
+func (x *Notification) GetDeploy() *DeployResult {
+	if x != nil {
+		return x.Deploy
+	}
+	return nil
+}
+
+// DeployResult is the result of a stack's revision, or of a change of a service that belongs to no stack.
+type DeployResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// id is the name of the stack, or the ID of the service.
+	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// service is the name of the service. It is empty for a stack.
+	Service string `protobuf:"bytes,2,opt,name=service,proto3" json:"service,omitempty"`
+	// revision is the number in the history of the stack or service.
+	Revision  uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	StartedAt *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	Failed    bool                   `protobuf:"varint,5,opt,name=failed,proto3" json:"failed,omitempty"`
+	// action is a name such as "deploy" or "rollback to 3".
+	Action string `protobuf:"bytes,6,opt,name=action,proto3" json:"action,omitempty"`
+	// author is as in StackRevision.
+	Author string `protobuf:"bytes,7,opt,name=author,proto3" json:"author,omitempty"`
+	// details describes the changes, or the failure.
+	Details       string `protobuf:"bytes,8,opt,name=details,proto3" json:"details,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeployResult) Reset() {
+	*x = DeployResult{}
+	mi := &file_cluster_v1_receiver_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeployResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeployResult) ProtoMessage() {}
+
+func (x *DeployResult) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_receiver_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeployResult.ProtoReflect.Descriptor instead.
+func (*DeployResult) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_receiver_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DeployResult) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DeployResult) GetService() string {
+	if x != nil {
+		return x.Service
+	}
+	return ""
+}
+
+func (x *DeployResult) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *DeployResult) GetStartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.StartedAt
+	}
+	return nil
+}
+
+func (x *DeployResult) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
+func (x *DeployResult) GetAction() string {
+	if x != nil {
+		return x.Action
+	}
+	return ""
+}
+
+func (x *DeployResult) GetAuthor() string {
+	if x != nil {
+		return x.Author
+	}
+	return ""
+}
+
+func (x *DeployResult) GetDetails() string {
+	if x != nil {
+		return x.Details
+	}
+	return ""
+}
+
 var File_cluster_v1_receiver_proto protoreflect.FileDescriptor
 
 const file_cluster_v1_receiver_proto_rawDesc = "" +
 	"\n" +
 	"\x19cluster/v1/receiver.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xed\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x18cluster/v1/finding.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xcd\x04\n" +
 	"\bReceiver\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12,\n" +
 	"\x04spec\x18\x02 \x01(\v2\x18.cluster.v1.ReceiverSpecR\x04spec\x12\x15\n" +
@@ -413,34 +562,53 @@ const file_cluster_v1_receiver_proto_rawDesc = "" +
 	"\x06status\x18\x04 \x01(\v2\x1a.cluster.v1.ReceiverStatusR\x06status\x122\n" +
 	"\x04open\x18\x05 \x03(\v2\x1e.cluster.v1.Receiver.OpenEntryR\x04open\x12.\n" +
 	"\x05queue\x18\x06 \x03(\v2\x18.cluster.v1.NotificationR\x05queue\x12\x1c\n" +
-	"\tdelivered\x18\a \x01(\x04R\tdelivered\x1aL\n" +
+	"\tdelivered\x18\a \x01(\x04R\tdelivered\x12E\n" +
+	"\rdeploys_since\x18\b \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\fdeploysSince\x12A\n" +
+	"\adeploys\x18\t \x03(\v2!.cluster.v1.Receiver.DeploysEntryB\x04\xe0\xf9\x18\aR\adeploys\x1aL\n" +
 	"\tOpenEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12)\n" +
-	"\x05value\x18\x02 \x01(\v2\x13.cluster.v1.FindingR\x05value:\x028\x01\"\xab\x02\n" +
+	"\x05value\x18\x02 \x01(\v2\x13.cluster.v1.FindingR\x05value:\x028\x01\x1aT\n" +
+	"\fDeploysEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.DeployResultR\x05value:\x028\x01\"\xff\x02\n" +
 	"\fReceiverSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\x06format\x18\x02 \x01(\x0e2\x1f.cluster.v1.ReceiverSpec.FormatR\x06format\x127\n" +
 	"\theartbeat\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\theartbeat\x12%\n" +
 	"\verrors_only\x18\x04 \x01(\bB\x04\xe0\xf9\x18\x05R\n" +
-	"errorsOnly\"n\n" +
+	"errorsOnly\x12\x1e\n" +
+	"\adeploys\x18\x05 \x01(\bB\x04\xe0\xf9\x18\aR\adeploys\"\xa1\x01\n" +
 	"\x06Format\x12\x16\n" +
 	"\x12FORMAT_UNSPECIFIED\x10\x00\x12\x0f\n" +
 	"\vFORMAT_JSON\x10\x01\x12\x10\n" +
 	"\fFORMAT_SLACK\x10\x02\x12\x0f\n" +
 	"\vFORMAT_NTFY\x10\x03\x12\x18\n" +
-	"\x0eFORMAT_DISCORD\x10\x04\x1a\x04\xe8\xf9\x18\x05\"\xc2\x02\n" +
+	"\x0eFORMAT_DISCORD\x10\x04\x1a\x04\xe8\xf9\x18\x05\x12\x16\n" +
+	"\fFORMAT_EMAIL\x10\x05\x1a\x04\xe8\xf9\x18\a\x12\x19\n" +
+	"\x0fFORMAT_TELEGRAM\x10\x06\x1a\x04\xe8\xf9\x18\a\"\xc2\x02\n" +
 	"\x0eReceiverStatus\x12B\n" +
 	"\x0flast_success_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rlastSuccessAt\x12F\n" +
 	"\x11last_heartbeat_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0flastHeartbeatAt\x12\x1a\n" +
 	"\bfailures\x18\x03 \x01(\rR\bfailures\x12\x10\n" +
 	"\x03err\x18\x04 \x01(\tR\x03err\x12?\n" +
 	"\rfailing_since\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\ffailingSince\x125\n" +
-	"\bretry_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\"\x93\x01\n" +
+	"\bretry_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aretryAt\"\xcb\x01\n" +
 	"\fNotification\x12\x1d\n" +
 	"\n" +
 	"finding_id\x18\x01 \x01(\tR\tfindingId\x12-\n" +
 	"\afinding\x18\x02 \x01(\v2\x13.cluster.v1.FindingR\afinding\x125\n" +
-	"\bended_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAtB\x9d\x01\n" +
+	"\bended_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendedAt\x126\n" +
+	"\x06deploy\x18\x04 \x01(\v2\x18.cluster.v1.DeployResultB\x04\xe0\xf9\x18\aR\x06deploy\"\xa1\x02\n" +
+	"\fDeployResult\x12\x14\n" +
+	"\x02id\x18\x01 \x01(\tB\x04\xe0\xf9\x18\aR\x02id\x12\x1e\n" +
+	"\aservice\x18\x02 \x01(\tB\x04\xe0\xf9\x18\aR\aservice\x12 \n" +
+	"\brevision\x18\x03 \x01(\x04B\x04\xe0\xf9\x18\aR\brevision\x12?\n" +
+	"\n" +
+	"started_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\tstartedAt\x12\x1c\n" +
+	"\x06failed\x18\x05 \x01(\bB\x04\xe0\xf9\x18\aR\x06failed\x12\x1c\n" +
+	"\x06action\x18\x06 \x01(\tB\x04\xe0\xf9\x18\aR\x06action\x12\x1c\n" +
+	"\x06author\x18\a \x01(\tB\x04\xe0\xf9\x18\aR\x06author\x12\x1e\n" +
+	"\adetails\x18\b \x01(\tB\x04\xe0\xf9\x18\aR\adetailsB\x9d\x01\n" +
 	"\x0ecom.cluster.v1B\rReceiverProtoP\x01Z3github.com/muster/muster/proto/cluster/v1;clusterv1\xa2\x02\x03CXX\xaa\x02\n" +
 	"Cluster.V1\xca\x02\n" +
 	"Cluster\\V1\xe2\x02\x16Cluster\\V1\\GPBMetadata\xea\x02\vCluster::V1b\x06proto3"
@@ -459,39 +627,46 @@ func file_cluster_v1_receiver_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_receiver_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_cluster_v1_receiver_proto_msgTypes  = make([]protoimpl.MessageInfo, 5)
+	file_cluster_v1_receiver_proto_msgTypes  = make([]protoimpl.MessageInfo, 7)
 	file_cluster_v1_receiver_proto_goTypes   = []any{
 		ReceiverSpec_Format(0),        // 0: cluster.v1.ReceiverSpec.Format
 		(*Receiver)(nil),              // 1: cluster.v1.Receiver
 		(*ReceiverSpec)(nil),          // 2: cluster.v1.ReceiverSpec
 		(*ReceiverStatus)(nil),        // 3: cluster.v1.ReceiverStatus
 		(*Notification)(nil),          // 4: cluster.v1.Notification
-		nil,                           // 5: cluster.v1.Receiver.OpenEntry
-		(*durationpb.Duration)(nil),   // 6: google.protobuf.Duration
-		(*timestamppb.Timestamp)(nil), // 7: google.protobuf.Timestamp
-		(*Finding)(nil),               // 8: cluster.v1.Finding
+		(*DeployResult)(nil),          // 5: cluster.v1.DeployResult
+		nil,                           // 6: cluster.v1.Receiver.OpenEntry
+		nil,                           // 7: cluster.v1.Receiver.DeploysEntry
+		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		(*durationpb.Duration)(nil),   // 9: google.protobuf.Duration
+		(*Finding)(nil),               // 10: cluster.v1.Finding
 	}
 )
 
 var file_cluster_v1_receiver_proto_depIdxs = []int32{
 	2,  // 0: cluster.v1.Receiver.spec:type_name -> cluster.v1.ReceiverSpec
 	3,  // 1: cluster.v1.Receiver.status:type_name -> cluster.v1.ReceiverStatus
-	5,  // 2: cluster.v1.Receiver.open:type_name -> cluster.v1.Receiver.OpenEntry
+	6,  // 2: cluster.v1.Receiver.open:type_name -> cluster.v1.Receiver.OpenEntry
 	4,  // 3: cluster.v1.Receiver.queue:type_name -> cluster.v1.Notification
-	0,  // 4: cluster.v1.ReceiverSpec.format:type_name -> cluster.v1.ReceiverSpec.Format
-	6,  // 5: cluster.v1.ReceiverSpec.heartbeat:type_name -> google.protobuf.Duration
-	7,  // 6: cluster.v1.ReceiverStatus.last_success_at:type_name -> google.protobuf.Timestamp
-	7,  // 7: cluster.v1.ReceiverStatus.last_heartbeat_at:type_name -> google.protobuf.Timestamp
-	7,  // 8: cluster.v1.ReceiverStatus.failing_since:type_name -> google.protobuf.Timestamp
-	7,  // 9: cluster.v1.ReceiverStatus.retry_at:type_name -> google.protobuf.Timestamp
-	8,  // 10: cluster.v1.Notification.finding:type_name -> cluster.v1.Finding
-	7,  // 11: cluster.v1.Notification.ended_at:type_name -> google.protobuf.Timestamp
-	8,  // 12: cluster.v1.Receiver.OpenEntry.value:type_name -> cluster.v1.Finding
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	8,  // 4: cluster.v1.Receiver.deploys_since:type_name -> google.protobuf.Timestamp
+	7,  // 5: cluster.v1.Receiver.deploys:type_name -> cluster.v1.Receiver.DeploysEntry
+	0,  // 6: cluster.v1.ReceiverSpec.format:type_name -> cluster.v1.ReceiverSpec.Format
+	9,  // 7: cluster.v1.ReceiverSpec.heartbeat:type_name -> google.protobuf.Duration
+	8,  // 8: cluster.v1.ReceiverStatus.last_success_at:type_name -> google.protobuf.Timestamp
+	8,  // 9: cluster.v1.ReceiverStatus.last_heartbeat_at:type_name -> google.protobuf.Timestamp
+	8,  // 10: cluster.v1.ReceiverStatus.failing_since:type_name -> google.protobuf.Timestamp
+	8,  // 11: cluster.v1.ReceiverStatus.retry_at:type_name -> google.protobuf.Timestamp
+	10, // 12: cluster.v1.Notification.finding:type_name -> cluster.v1.Finding
+	8,  // 13: cluster.v1.Notification.ended_at:type_name -> google.protobuf.Timestamp
+	5,  // 14: cluster.v1.Notification.deploy:type_name -> cluster.v1.DeployResult
+	8,  // 15: cluster.v1.DeployResult.started_at:type_name -> google.protobuf.Timestamp
+	10, // 16: cluster.v1.Receiver.OpenEntry.value:type_name -> cluster.v1.Finding
+	5,  // 17: cluster.v1.Receiver.DeploysEntry.value:type_name -> cluster.v1.DeployResult
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_receiver_proto_init() }
@@ -506,7 +681,7 @@ func file_cluster_v1_receiver_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_receiver_proto_rawDesc), len(file_cluster_v1_receiver_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/daemon/internal/hostwatch"
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/finding"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/worker/executor/containerd"
@@ -59,10 +60,10 @@ func (r *runtime) memberChecks(plane *ingress.Plane, names resolverFeed, routes 
 		warning("encrypted networks", func(context.Context) error { return ingress.Unencrypted(plane) }, whypb.Cause_CAUSE_ENCRYPTION_FAILED),
 		warning("HTTP proxy", func(ctx context.Context) error { return routes.Check(ctx, r.proxies) }, whypb.Cause_CAUSE_PROXY_FAILED),
 		warning("scale to zero", func(context.Context) error { return ingress.HoldTrouble(plane) }, whypb.Cause_CAUSE_WAKE_FAILED),
-		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Severity: finding.SeverityWarning, Before: trouble.Doctor},
+		{Name: port.ConflictCheck, Look: plane.Shadowed, Period: listenerPeriod, Warning: true, Severity: unproven(whypb.Cause_CAUSE_PORT_TAKEN), Before: trouble.Doctor},
 		{Name: "tunnel", Look: monitor.Trouble, Period: time.Second, Warning: true},
-		scan(trouble.Check{Name: "listeners", Look: r.namingServices(monitor.Listeners), Warning: true, Severity: finding.SeverityWarning}),
-		{Name: "forwarding", Look: monitor.Settings, Period: 3 * scanPeriod, Before: trouble.Doctor, Warning: true, Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Severity: finding.SeverityWarning},
+		scan(trouble.Check{Name: "listeners", Look: r.namingServices(monitor.Listeners), Warning: true, Severity: unproven(whypb.Cause_CAUSE_NOT_LISTENING)}),
+		{Name: "forwarding", Look: monitor.Settings, Period: 3 * scanPeriod, Before: trouble.Doctor, Warning: true, Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Severity: unproven(whypb.Cause_CAUSE_NETWORK_FAULT)},
 		warning("connections", func(ctx context.Context) error { return monitor.Connections(ctx, r.victimKey) }, whypb.Cause_CAUSE_CONNECTIONS_FAILING),
 		{Name: "open ports", Look: monitor.PeerPorts, Warning: true},
 		lost,
@@ -165,4 +166,9 @@ func writeProbe(dir string) (err error) {
 		return err
 	}
 	return f.Sync()
+}
+
+// unproven returns the severity of a check whose failures a healthy node can show too.
+func unproven(c whypb.Cause) clusterpb.Finding_Severity {
+	return finding.SeverityOf(c, finding.Unproven)
 }

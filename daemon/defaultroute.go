@@ -13,7 +13,6 @@ import (
 	"github.com/muster/muster/ingress/echo"
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/host/neighbor"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // watchDefaultRoutes returns a check for each address family in which the host has lost its route to other networks. It
@@ -21,7 +20,6 @@ import (
 func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(context.Context) error {
 	targets := map[string]string{"IPv4": "198.51.100.1", "IPv6": "2001:db8:ffff::1"}
 	existed := make(map[string]bool)
-	severities := map[string]clusterpb.Finding_Severity{"IPv4": finding.SeverityError, "IPv6": finding.SeverityWarning}
 	return func(context.Context) error {
 		var errs []error
 		for _, family := range []string{"IPv4", "IPv6"} {
@@ -30,7 +28,7 @@ func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(conte
 			// The last two are the errors of routes of the types blackhole and prohibit.
 			errno, _ := errors.AsType[unix.Errno](err)
 			if existed[family] && slices.Contains([]unix.Errno{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EINVAL, unix.EACCES}, errno) {
-				errs = append(errs, &finding.Error{Key: family, Severity: severities[family], Text: "the host has lost its " + family + " default route"})
+				errs = append(errs, &finding.Error{Key: family, Evidence: finding.StillWorks.If(family == "IPv6"), Text: "the host has lost its " + family + " default route"})
 			}
 		}
 		return errors.Join(errs...)

@@ -49,7 +49,7 @@ func (r *runtime) explainsLogLoss() bool {
 func (r *runtime) checkLookups(context.Context) error {
 	outage := r.names.Outage()
 	if outage.Worked {
-		return &finding.Error{Text: outage.Text, Severity: finding.SeverityError}
+		return &finding.Error{Text: outage.Text, Evidence: finding.Harm}
 	} else if outage.Text != "" {
 		return errors.New(outage.Text)
 	}

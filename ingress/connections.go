@@ -67,7 +67,7 @@ func (m *Monitor) Connections(ctx context.Context, describe func(ctx context.Con
 		Text: "has stopped accepting connections, and has a firewall of its own", Remedy: checkRules,
 	})
 	report(found.Filtered, finding.Error{
-		Text: "has a firewall of its own, and does not respond to its node", Remedy: checkRules, Severity: finding.SeverityWarning,
+		Text: "has a firewall of its own, and does not respond to its node", Remedy: checkRules, Evidence: finding.Unproven,
 	})
 	return errors.Join(errs...)
 }

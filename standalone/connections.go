@@ -24,18 +24,18 @@ func watchConnections(list func() []*standalonepb.Container) func(context.Contex
 			}
 		}
 		var errs []error
-		report := func(names []string, cause whypb.Cause, severity clusterpb.Finding_Severity, symptom string) {
+		report := func(names []string, cause whypb.Cause, evidence finding.Evidence, symptom string) {
 			for _, name := range names {
 				key := finding.Victim{Kind: finding.VictimContainer, Name: name}.Key()
-				errs = append(errs, &finding.Error{Cause: cause, Severity: severity, Key: key, Text: key + " " + symptom})
+				errs = append(errs, &finding.Error{Cause: cause, Evidence: evidence, Key: key, Text: key + " " + symptom})
 			}
 		}
 		found := probe.Check(ctx, "", targets)
-		report(found.Unresponsive, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.SeverityError, "has stopped responding to connection attempts from its host")
-		report(found.Blocked, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.SeverityError, "has stopped accepting connections, and has a firewall of its own")
-		report(found.Filtered, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.SeverityWarning, "has a firewall of its own, and does not respond to its host")
-		report(found.Stalled, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.SeverityError, "does not accept the connections that wait in its queue")
-		report(found.Closed, whypb.Cause_CAUSE_NOT_LISTENING, finding.SeverityWarning, "listens on none of its published TCP ports, or only on localhost")
+		report(found.Unresponsive, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.Harm, "has stopped responding to connection attempts from its host")
+		report(found.Blocked, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.Harm, "has stopped accepting connections, and has a firewall of its own")
+		report(found.Filtered, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.Unproven, "has a firewall of its own, and does not respond to its host")
+		report(found.Stalled, whypb.Cause_CAUSE_CONTAINER_FAILING, finding.Harm, "does not accept the connections that wait in its queue")
+		report(found.Closed, whypb.Cause_CAUSE_NOT_LISTENING, finding.Unproven, "listens on none of its published TCP ports, or only on localhost")
 		return errors.Join(errs...)
 	}
 }

@@ -28,7 +28,7 @@ const KeyHTTPPorts = "http"
 // cause.
 type Error struct {
 	Cause    whypb.Cause
-	Severity clusterpb.Finding_Severity
+	Evidence Evidence
 	// Text must not change while the problem lasts, because each change is a raft write.
 	Text string
 	// The remaining fields are those of [clusterpb.Finding].

@@ -37,8 +37,10 @@ type Kind struct {
 	Title string
 	// Verdict is that of "why". The default is "broken".
 	Verdict whypb.Verdict
-	// Severity applies unless the evidence has its own. It is unset for a state that is never listed.
-	Severity clusterpb.Finding_Severity
+	// Severity is unset for a state that is never listed. The evidence in ErrorIf or WarningIf overrides it, in that
+	// order. See [SeverityOf].
+	Severity           clusterpb.Finding_Severity
+	ErrorIf, WarningIf Evidence
 	// Delay is how long a finding must last before managers list it. One without a start time is only sent later.
 	Delay time.Duration
 	// Explains has the effects of this kind, which [Fold] removes.

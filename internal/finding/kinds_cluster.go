@@ -20,10 +20,10 @@ var clusterKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_MANAGER_LAGGING, Title: "manager lagging", Severity: SeverityError, Delay: 20 * time.Second, Remedies: []string{
 		"Compare it with the other managers: muster swarm health",
 	}},
-	{Cause: whypb.Cause_CAUSE_MANAGER_DISK, Title: "manager disk", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_MANAGER_DISK, Title: "manager disk", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Check the disk of the state directory on {node}, and the daemon's log: journalctl -u muster",
 	}},
-	{Cause: whypb.Cause_CAUSE_CERTIFICATE_EXPIRING, Title: "certificate expiring", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CERTIFICATE_EXPIRING, Title: "certificate expiring", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Check the clocks. To replace the root and all node certificates: muster swarm ca --rotate",
 	}},
 	{Cause: whypb.Cause_CAUSE_MIXED_VERSIONS, Title: "mixed versions", Severity: SeverityWarning, Remedies: []string{

@@ -12,29 +12,29 @@ var droppedFlows = []whypb.Cause{ //nolint:gochecknoglobals // a constant table
 
 // hostKinds are the other faults of a node that still runs tasks.
 var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
-	{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Title: "clock skew", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CLOCK_SKEW, Title: "clock skew", Severity: SeverityError, WarningIf: Unproven, Remedies: []string{
 		"Synchronize the clock of {node}: timedatectl set-ntp true. Log ordering, schedules and certificates depend on it.",
 	}},
 	{Cause: whypb.Cause_CAUSE_DISK_PRESSURE, Title: "disk nearly full", Severity: SeverityWarning, Remedies: []string{
 		freeSpace,
 		findUsage,
 	}},
-	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityError, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityError, WarningIf: StillWorks, Explains: starved, Remedies: []string{
 		"On {node}, delete files from that file system (du -x /run), or enlarge it: mount -o remount,size=SIZE,nr_inodes=N /run",
 	}},
-	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: starved, Remedies: []string{
 		"Limit or stop the largest users of memory on {node} (muster stats; muster service update --limit-memory SIZE SERVICE), or add memory.",
 	}},
-	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, Explains: droppedFlows, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: droppedFlows, Remedies: []string{
 		"On {node}, raise the limit (sysctl -w net.netfilter.nf_conntrack_max=N), and keep it in /etc/sysctl.d. Or make clients reuse connections.",
 	}},
-	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: starved, Remedies: []string{
 		"Restart or limit the largest user (muster service update --limit-pids N SERVICE), or raise the limit on {node} with sysctl or TasksMax.",
 	}},
-	{Cause: whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, Title: "open file pressure", Severity: SeverityWarning, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, Title: "open file pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: starved, Remedies: []string{
 		"Restart the largest user, or raise the limit on {node}: sysctl -w fs.file-max=N, or LimitNOFILE in systemctl edit muster and a restart.",
 	}},
-	{Cause: whypb.Cause_CAUSE_INOTIFY_PRESSURE, Title: "inotify pressure", Severity: SeverityWarning, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_INOTIFY_PRESSURE, Title: "inotify pressure", Severity: SeverityWarning, ErrorIf: Harm, Remedies: []string{
 		"On {node}, raise the limit (sysctl -w NAME=N), and keep it in /etc/sysctl.d. Or restart the largest user.",
 	}},
 	{Cause: whypb.Cause_CAUSE_KERNEL_FEATURE_MISSING, Title: "kernel feature missing", Severity: SeverityWarning, Incidental: true, Remedies: []string{
@@ -80,7 +80,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"On {node}, turn it into a volume before a service starts without its data: muster volume standby restore {standby}",
 		"If the data is not needed, on {node}: muster volume standby rm {standby}",
 	}},
-	{Cause: whypb.Cause_CAUSE_STAGING_SPACE_LOW, Title: "little space for backups", Verdict: waiting, Severity: SeverityWarning, Incidental: true, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_STAGING_SPACE_LOW, Title: "little space for backups", Verdict: waiting, Severity: SeverityWarning, ErrorIf: Imminent, Incidental: true, Remedies: []string{
 		"Free space on {node}, or put its state directory on a larger disk, or on XFS or Btrfs, where the copy needs no space.",
 		"Or move the volume to another node: muster volume move --to NODE {volume}",
 		"Or back up only a dump that a muster.snapshot.pre hook writes to another volume.",
@@ -100,11 +100,11 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_STATE_DIVERGED, Title: "state diverged", Severity: SeverityWarning, Incidental: true, Remedies: []string{
 		"Replace the manager that you trust less: demote it (muster node demote), and promote it again.",
 	}},
-	{Cause: whypb.Cause_CAUSE_TASKS_FAILING, Title: "tasks fail on one node", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_TASKS_FAILING, Title: "tasks fail on one node", Severity: SeverityWarning, ErrorIf: Harm, Incidental: true, Remedies: []string{
 		"Read the errors (muster node ps {node}), and compare {node} with the other nodes: mounted paths, registry access, muster image verify.",
 		"After a repair, start such a task there: muster service update --force {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_CONTAINER_FAILING, Title: "container failing", Severity: SeverityError, Incidental: true, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CONTAINER_FAILING, Title: "container failing", Severity: SeverityError, WarningIf: Unproven, Incidental: true, Remedies: []string{
 		"On {node}, read its logs (muster logs {container}) and its state (muster inspect {container}). If it is not needed: muster rm --force {container}",
 	}},
 	{Cause: whypb.Cause_CAUSE_NODE_WARNING, Title: "node warning", Severity: SeverityWarning, Incidental: true, Remedies: []string{

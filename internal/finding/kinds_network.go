@@ -38,11 +38,11 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_MTU_TOO_LARGE, Title: "MTU too large", Severity: SeverityWarning, Remedies: []string{
 		"Lower the MTU of the nodes' network devices to the path MTU (ip link set DEVICE mtu SIZE), or repair the path.",
 	}},
-	{Cause: whypb.Cause_CAUSE_PORT_TAKEN, Title: "port taken", Severity: SeverityError, Breaks: PortTraffic, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_PORT_TAKEN, Title: "port taken", Severity: SeverityError, WarningIf: StillWorks | Unproven, Breaks: PortTraffic, Remedies: []string{
 		"Publish another port, or stop the task or process that uses this one: see muster node ps {node}, and ss -ltunp there.",
 		"A port in host mode allows one task per node; mode ingress has no such limit.",
 	}},
-	{Cause: whypb.Cause_CAUSE_NOT_LISTENING, Title: "not listening", Severity: SeverityError, Breaks: PortTraffic, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NOT_LISTENING, Title: "not listening", Severity: SeverityError, WarningIf: StillWorks | Unproven, Breaks: PortTraffic, Remedies: []string{
 		"Make the process listen on 0.0.0.0 rather than localhost, or publish the port that it does listen on.",
 		"For IPv6 clients, it must also listen on [::].",
 	}},
@@ -50,11 +50,11 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Look for software on {node} that keeps changing routes or nftables.",
 		runDoctor,
 	}},
-	{Cause: whypb.Cause_CAUSE_CONNECTIONS_FAILING, Title: "connections failing", Severity: SeverityError, Breaks: PortTraffic, Explains: []whypb.Cause{whypb.Cause_CAUSE_NETWORK_FAULT, whypb.Cause_CAUSE_PORT_UNREACHABLE}, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CONNECTIONS_FAILING, Title: "connections failing", Severity: SeverityError, WarningIf: Unproven, Breaks: PortTraffic, Explains: []whypb.Cause{whypb.Cause_CAUSE_NETWORK_FAULT, whypb.Cause_CAUSE_PORT_UNREACHABLE}, Remedies: []string{
 		"On {node}, check the firewall and the task's process. To replace the task: muster service update --force {service}",
 		runDoctor,
 	}},
-	{Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Title: "network fault", Severity: SeverityError, Breaks: PortTraffic, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NETWORK_FAULT, Title: "network fault", Severity: SeverityError, WarningIf: Unproven, Breaks: PortTraffic, Remedies: []string{
 		runDoctor,
 		"Follow one connection: muster network trace {service} NAME:PORT",
 	}},
@@ -63,18 +63,18 @@ var networkKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		printCommands,
 		"If visitors do not connect to this node: muster findings silence route-port-closed {node} --reason intended",
 	}},
-	{Cause: whypb.Cause_CAUSE_PORT_UNREACHABLE, Title: "port unreachable", Severity: SeverityWarning, Incidental: true, IsAboutPeer: true, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_PORT_UNREACHABLE, Title: "port unreachable", Severity: SeverityWarning, ErrorIf: Harm, Incidental: true, IsAboutPeer: true, Remedies: []string{
 		"Test the port from a client. If that fails too, check the firewall and the security group of the node that does not accept connections.",
 		"If the port is closed to other nodes on purpose: muster findings silence port-unreachable {peer} --reason intended",
 	}},
 	{Cause: whypb.Cause_CAUSE_PROXY_CANNOT_CONNECT, Title: "proxy cannot connect", Severity: SeverityError, Breaks: RouteTraffic, Remedies: []string{
 		"On {node}, look for a process that uses up the local ports (ss -tanp), and for firewall rules on outgoing connections (nft list ruleset).",
 	}},
-	{Cause: whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST, Title: "default route lost", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_LOOKUP_FAILED}, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_DEFAULT_ROUTE_LOST, Title: "default route lost", Severity: SeverityError, WarningIf: StillWorks, Explains: []whypb.Cause{whypb.Cause_CAUSE_LOOKUP_FAILED}, Remedies: []string{
 		"On {node}, restore the route (ip route add default via GATEWAY), or renew the DHCP lease.",
 		"If the change is intended: muster findings silence default-route-lost {node} --reason intended",
 	}},
-	{Cause: whypb.Cause_CAUSE_LOOKUP_FAILED, Title: "lookup failed", Severity: SeverityWarning, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_LOOKUP_FAILED, Title: "lookup failed", Severity: SeverityWarning, ErrorIf: Harm, Remedies: []string{
 		"On {node}, check the name servers in /etc/resolv.conf, and read resolver.log in the state directory.",
 	}},
 	{Cause: whypb.Cause_CAUSE_RESOLV_CONF_CHANGED, Title: "resolv.conf changed", Severity: SeverityWarning, Incidental: true, Remedies: []string{

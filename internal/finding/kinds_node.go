@@ -28,7 +28,7 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"If muster was uninstalled there, install it again, or remove the node.",
 		removeNode,
 	}},
-	{Cause: whypb.Cause_CAUSE_NODE_UNREACHABLE, Title: "node unreachable", Severity: SeverityError, Disables: true, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NODE_UNREACHABLE, Title: "node unreachable", Severity: SeverityError, WarningIf: StillWorks, Disables: true, Remedies: []string{
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",
 		removeNode,
 	}},

@@ -18,24 +18,24 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Diagnose the service that it is waiting for: muster service why SERVICE",
 		"If only the order of a deploy holds it, start it anyway: muster service resume --ignore-order {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_BLOCKED, Title: "blocked", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_BLOCKED, Title: "blocked", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Create the missing Kubernetes object, or remove the reference to it. The tasks then start automatically.",
 	}},
-	{Cause: whypb.Cause_CAUSE_NO_CAPACITY, Title: "no capacity", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NO_CAPACITY, Title: "no capacity", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Reserve less (--reserve-cpu, --reserve-memory), allow more replicas per node, scale down, or add a node.",
 		"See which resources each node is missing: muster service explain {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_NO_NODE_FITS, Title: "no node fits", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NO_NODE_FITS, Title: "no node fits", Severity: SeverityError, WarningIf: StillWorks | Unproven, Remedies: []string{
 		"Drop the constraint (muster service update --constraint-rm), or label a node (muster node update --label-add).",
 		"See why each node was rejected: muster service explain {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_NO_NODE_AVAILABLE, Title: "no node available", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NO_NODE_AVAILABLE, Title: "no node available", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Bring the node back into service: muster node why {node}",
 	}},
-	{Cause: whypb.Cause_CAUSE_VOLUME_ELSEWHERE, Title: "volume elsewhere", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_VOLUME_ELSEWHERE, Title: "volume elsewhere", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Let the task run on {node}, or move the data: muster volume move {volume} --to NODE",
 	}},
-	{Cause: whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, Title: "volume unavailable", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, Title: "volume unavailable", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"See its location, tasks and access mode: muster volume inspect --pretty {volume}",
 	}},
 	{Cause: whypb.Cause_CAUSE_DATA_SPLIT, Title: "data split", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
@@ -47,7 +47,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_AFFINITY_VIOLATED, Title: "affinity violated", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
 		"An affinity applies only when a task is placed. Replace the tasks (muster service update --force), or remove the affinity (--affinity-rm).",
 	}},
-	{Cause: whypb.Cause_CAUSE_NOT_PLACED, Title: "not placed", Severity: SeverityError, Delay: time.Minute, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NOT_PLACED, Title: "not placed", Severity: SeverityError, WarningIf: StillWorks, Delay: time.Minute, Remedies: []string{
 		"See how the scheduler rates each node: muster service explain {service}",
 	}},
 	{Cause: whypb.Cause_CAUSE_IMAGE_MISSING, Title: "image missing", Severity: SeverityError, Remedies: []string{
@@ -67,15 +67,15 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_CANNOT_START, Title: "cannot start", Severity: SeverityError, Remedies: []string{
 		"Fix the cause given in the error, in the service or on {node}: muster service inspect --pretty {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_TASK_STUCK, Title: "task stuck", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_TASK_STUCK, Title: "task stuck", Verdict: waiting, Severity: SeverityWarning, ErrorIf: Harm, Remedies: []string{
 		"See the task's state and message: muster service ps {service}",
 		runDoctor,
 	}},
-	{Cause: whypb.Cause_CAUSE_EXITS_AT_ONCE, Title: "exits immediately", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_EXITS_AT_ONCE, Title: "exits immediately", Severity: SeverityError, WarningIf: Unproven, Remedies: []string{
 		readLogs,
 		"Fix the error that it reports. Common causes are a missing variable or file, and an unreachable dependency.",
 	}},
-	{Cause: whypb.Cause_CAUSE_CRASH_LOOP, Title: "crash loop", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_CRASH_LOOP, Title: "crash loop", Severity: SeverityError, WarningIf: Unproven, Remedies: []string{
 		readLogs,
 		RollBackIfNew,
 	}},
@@ -90,7 +90,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Fix the problem that the health check reports, or the check itself (--health-cmd).",
 		"If the process is only slow to start: muster service update --health-start-period DURATION {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_NOT_READY, Title: "not ready", Severity: SeverityError, Delay: time.Minute, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_NOT_READY, Title: "not ready", Severity: SeverityError, WarningIf: Unproven, Delay: time.Minute, Remedies: []string{
 		"Fix the problem that the readiness check reports. The task gets connections as soon as it passes.",
 	}},
 	{Cause: whypb.Cause_CAUSE_ROLLING_OUT, Title: "rolling out", Verdict: waiting, Remedies: []string{
@@ -146,7 +146,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_ROUTE_DNS_FAILED, Title: "DNS records not updated", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
 		"Correct the zone, the node labels or the --acme-dns settings of muster swarm update. The leader retries every minute.",
 	}},
-	{Cause: whypb.Cause_CAUSE_ROUTE_ORDER_FAILED, Title: "certificate order failed", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_ROUTE_ORDER_FAILED, Title: "certificate order failed", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Without a DNS challenge, the host must resolve to nodes of this cluster, and the certificate authority must reach their port 80 or 443.",
 		"The order is retried automatically. To retry it now: muster route retry {host}",
 		"For a host that is not public, use tls=internal or tls=SECRET.",
@@ -160,7 +160,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_ROUTE_AUTH_SERVER_MISSING, Title: "authentication server missing", Severity: SeverityError, Remedies: []string{
 		"Create or start that service, or name another in the route's forward-auth.",
 	}},
-	{Cause: whypb.Cause_CAUSE_ROUTE_FAILING, Title: "route failing", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_ROUTE_FAILING, Title: "route failing", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"See the failed requests: muster route logs --status 5xx --status canceled --service {service}",
 		readLogs,
 	}},

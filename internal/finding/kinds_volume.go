@@ -12,7 +12,7 @@ var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Remove the cause, or select another backup or node: muster volume backups restore [--node NODE] {volume} [BACKUP]",
 		"Or give up the restore: muster volume backups restore --cancel {volume}",
 	}},
-	{Cause: whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, Title: "volume protection unusable", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, Title: "volume protection unusable", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Correct or remove the setting; see which settings apply: muster volume inspect --pretty {volume}",
 	}},
 	{Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED, Title: "volume backup failed", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_VOLUME_BACKUP_LATE}, Remedies: []string{
@@ -29,7 +29,7 @@ var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"To keep the backups, restore the former setting.",
 		"To delete them now, as an admin: muster volume backups apply-retention {volume}",
 	}},
-	{Cause: whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, Title: "backup check failed", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, Title: "backup check failed", Severity: SeverityError, WarningIf: Unproven, Remedies: []string{
 		"Repair a damaged repository with restic, or move it away. For its location: muster volume backups key {volume}",
 		"Then store a backup, which repeats the check: muster volume backups create {volume}",
 	}},
@@ -47,11 +47,11 @@ var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Shut down the cluster that is only a copy, or remove its schedule there: muster swarm backup schedule rm",
 		"Then, on the cluster that stays: muster swarm backup schedule run --acknowledge",
 	}},
-	{Cause: whypb.Cause_CAUSE_BACKUP_MISSING, Title: "backup missing", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_BACKUP_MISSING, Title: "backup missing", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Find what deletes backups, such as a lifecycle rule, a script, a lost mount or a copy of this cluster.",
 		"Then store new backups: muster swarm backup schedule run --acknowledge",
 	}},
-	{Cause: whypb.Cause_CAUSE_BACKUP_FAILED, Title: "backup failed", Severity: SeverityError, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_BACKUP_FAILED, Title: "backup failed", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Check the destination and the time of the next attempt: muster swarm backup schedule show",
 		"After the repair, store a backup: muster swarm backup schedule run",
 	}},

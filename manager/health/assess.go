@@ -98,9 +98,7 @@ func (a *assessment) newProblem(check quorumpb.Problem_Check, nodeID, text strin
 func (p problem) list(cause whypb.Cause, key string) {
 	p.Finding = judge.NewFinding(p.subject, cause, p.text)
 	p.Finding.Key = key
-	if p.GetWarning() {
-		p.Finding.Severity = finding.SeverityWarning
-	}
+	finding.Rate(p.Finding, finding.StillWorks.If(p.GetWarning()))
 }
 
 // isNew reports whether a node has just joined, so that more may follow.

@@ -54,7 +54,7 @@ type Check struct {
 	Warning bool
 	// Cause classifies an error that has no cause of its own. It is unset if there is no specific cause.
 	Cause whypb.Cause
-	// Severity applies to an error that has no severity of its own. If it is unset, a warning has that of its cause.
+	// Severity applies to an error that has no evidence of its own. If it is unset, a warning has that of its cause.
 	Severity clusterpb.Finding_Severity
 	// Before selects the check for [Watch.Recheck]. Set it only if a single failure is conclusive.
 	Before Occasion
@@ -122,7 +122,7 @@ func (m *monitor) update(err error, conclusive bool) {
 	}
 	previous, errs := m.failures, split(err)
 	m.failures, m.confirmed = nil, conclusive || len(previous) > 0
-	severity := func(err error) int { return int(Failure{Check: m.Check, Err: err}.classify().Severity) }
+	severity := func(err error) int { return int(Failure{Check: m.Check, Err: err}.severity()) }
 	if len(errs) > maxFailures { // standing warnings must not displace an error
 		slices.SortStableFunc(errs, func(a, b error) int { return severity(b) - severity(a) })
 	}

@@ -39,7 +39,7 @@ func (f Failure) String() string {
 func (f Failure) Finding() *clusterpb.Finding {
 	d := f.classify()
 	return &clusterpb.Finding{
-		Code: finding.Code(d.Cause), Key: d.Key, Severity: d.Severity, Cause: f.String(), Remedy: d.Remedy, Commands: d.Commands,
+		Code: finding.Code(d.Cause), Key: d.Key, Severity: f.severity(), Cause: f.String(), Remedy: d.Remedy, Commands: d.Commands,
 		PeerId: d.PeerID, StartedAt: timestamppb.New(f.Since),
 	}
 }
@@ -80,19 +80,30 @@ func (f Failure) classify() finding.Error {
 	case detailed:
 		d.Key = cmp.Or(d.Key, d.PeerID)
 	case f.Warning && errors.Is(f.Err, errHung): // a timeout is not evidence of the check's cause
-		d = finding.Error{Cause: whypb.Cause_CAUSE_NODE_WARNING, Severity: finding.SeverityWarning, Key: f.Name}
+		d = finding.Error{Cause: whypb.Cause_CAUSE_NODE_WARNING, Key: f.Name}
 	case !f.Warning && (errors.Is(f.Err, syscall.ENOSPC) || errors.Is(f.Err, syscall.EDQUOT)):
 		d.Cause = whypb.Cause_CAUSE_DISK_FULL
 	default:
 		d.Key = f.Name
 	}
-	cause, severity := whypb.Cause_CAUSE_NODE_UNWELL, finding.SeverityError
-	d.Cause = cmp.Or(d.Cause, f.Cause)
+	fallback := whypb.Cause_CAUSE_NODE_UNWELL
 	if f.Warning {
-		cause, severity = whypb.Cause_CAUSE_NODE_WARNING, cmp.Or(finding.Explain(d.Cause).Severity, finding.SeverityWarning)
+		fallback = whypb.Cause_CAUSE_NODE_WARNING
 	}
-	d.Cause, d.Severity = cmp.Or(d.Cause, cause), cmp.Or(d.Severity, f.Severity, severity)
+	d.Cause = cmp.Or(d.Cause, f.Cause, fallback)
 	return d
+}
+
+// severity returns the severity that the failure's kind declares. A failure that stops the node is an error.
+func (f Failure) severity() clusterpb.Finding_Severity {
+	switch d := f.classify(); {
+	case d.Evidence == 0 && f.Severity != 0 && !errors.Is(f.Err, errHung):
+		return f.Severity
+	case d.Evidence == 0 && !f.Warning:
+		return finding.SeverityOf(whypb.Cause_CAUSE_NODE_UNWELL, 0)
+	default:
+		return finding.SeverityOf(d.Cause, d.Evidence)
+	}
 }
 
 // conclusive reports whether the probe detected a specific problem, rather than failing itself.

@@ -273,13 +273,13 @@ func TestWarningReportsACertainFailure(t *testing.T) {
 	d := newSmallDisk(t, "ext4", "32M")
 	d.grow(40)
 	must(t, backUp(t.Context(), d.Store, discardUpload, "data"))
-	if got, ok := errors.AsType[*finding.Error](d.warning()); !ok || got.Severity == finding.SeverityError {
+	if got, ok := errors.AsType[*finding.Error](d.warning()); !ok || got.Evidence == finding.Imminent {
 		t.Errorf("while the copy fits: %+v", got)
 	}
 	must(t, d.dropStaging("data", forBackup))
 	d.grow(16)
 	got, ok := errors.AsType[*finding.Error](d.checkGrowth(t.Context(), []string{"data"}, d.usage()))
-	if !ok || got.Severity != finding.SeverityError || !strings.Contains(got.Text, "will fail") {
+	if !ok || got.Evidence != finding.Imminent || !strings.Contains(got.Text, "will fail") {
 		t.Errorf("at 56%% of the disk: %+v", got)
 	}
 }

@@ -83,14 +83,14 @@ func (s *Store) checkGrowth(ctx context.Context, names []string, disk diskspace.
 	if size == 0 || need(size, staged) <= spare {
 		return nil
 	}
-	outlook, severity := fmt.Sprintf("which no longer fits if the data grows by %d%%", growthPercent), finding.SeverityWarning
+	outlook, evidence := fmt.Sprintf("which no longer fits if the data grows by %d%%", growthPercent), finding.StillWorks
 	if size-staged > max(spare, 0) {
-		outlook, severity = "which does not fit, so the next one will fail", finding.SeverityError
+		outlook, evidence = "which does not fit, so the next one will fail", finding.Imminent
 	}
 	var errs []error
 	for _, name := range names {
 		errs = append(errs, &finding.Error{
-			Key: finding.Victim{Kind: finding.VictimVolume, Name: name}.Key(), Severity: severity,
+			Key: finding.Victim{Kind: finding.VictimVolume, Name: name}.Key(), Evidence: evidence,
 			Text: fmt.Sprintf("backups and standby rounds of volume %s need a full copy on this disk, %s", name, outlook),
 		})
 	}

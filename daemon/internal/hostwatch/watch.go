@@ -81,9 +81,9 @@ func (w *Watch) Check(ctx context.Context) (err error) {
 			continue
 		}
 		if now != a.level || time.Since(a.since) >= scanPeriod {
-			a = alarm{now, time.Now(), &finding.Error{Cause: g.cause, Key: g.key, Severity: finding.SeverityError, Text: "out of " + g.resource}}
+			a = alarm{now, time.Now(), &finding.Error{Cause: g.cause, Key: g.key, Evidence: finding.Harm, Text: "out of " + g.resource}}
 			if now == runningOut {
-				a.err.Severity = finding.SeverityWarning
+				a.err.Evidence = finding.StillWorks
 				a.err.Text = "running " + a.err.Text
 			}
 			if g.weigh != nil {

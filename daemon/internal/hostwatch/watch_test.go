@@ -89,7 +89,7 @@ func (h fakeHost) expect(want string) {
 	h.t.Helper()
 	var got string
 	if f, ok := errors.AsType[*finding.Error](h.Check(h.t.Context())); ok {
-		got = fmt.Sprint(strings.TrimPrefix(f.Severity.String(), "SEVERITY_"), " ", finding.Code(f.Cause), ": ", f.Text)
+		got = fmt.Sprint(strings.TrimPrefix(finding.SeverityOf(f.Cause, f.Evidence).String(), "SEVERITY_"), " ", finding.Code(f.Cause), ": ", f.Text)
 	}
 	if got != want {
 		h.t.Errorf("got  %q\nwant %q", got, want)

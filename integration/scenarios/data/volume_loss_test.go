@@ -12,7 +12,7 @@ import (
 
 func TestFaultyNodeFailsOverWithALastRound(t *testing.T) {
 	report := func(n *cluster.Node, cause whypb.Cause, peer string) {
-		n.Fault.Store(&finding.Error{Cause: cause, Severity: finding.SeverityError, Text: "broken", PeerID: peer})
+		n.Fault.Store(&finding.Error{Cause: cause, Evidence: finding.Harm, Text: "broken", PeerID: peer})
 	}
 	withStandby(t, 1, func(o standbyOperator) {
 		o.do("service update -q --publish-add 5432:5432 db")

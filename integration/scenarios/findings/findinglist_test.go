@@ -88,7 +88,7 @@ func TestDownNodeIsOneFinding(t *testing.T) {
 func TestBrokenDataPathIsUnhealthy(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, w2 := scenario.Operator{Cluster: c}, c.Nodes["m1"], c.Nodes["w2"]
-		silent := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Severity: finding.SeverityError, Text: "w1 is silent", PeerID: c.Nodes["w1"].ID}
+		silent := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Evidence: finding.Harm, Text: "w1 is silent", PeerID: c.Nodes["w1"].ID}
 		m1.Fault.Store(silent)
 		w2.Fault.Store(silent)
 		o.AwaitFindings("tunnel-closed:w1")

@@ -103,7 +103,7 @@ func TestSilencedNodeIsAMaintenanceWindow(t *testing.T) {
 func TestSilencesOfANodesOwnFindings(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		o, m1, w1, w2 := scenario.Operator{Cluster: c}, c.Nodes["m1"], c.Nodes["w1"], c.Nodes["w2"]
-		closed := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Severity: finding.SeverityError, Text: "closed", PeerID: w2.ID}
+		closed := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Evidence: finding.Harm, Text: "closed", PeerID: w2.ID}
 		w1.Fault.Store(closed)
 		o.AwaitFindings("tunnel-closed:w2")
 		scenario.RunOnM1(ctx, c, "findings silence all w1 --reason cable")

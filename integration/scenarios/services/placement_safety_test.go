@@ -39,7 +39,7 @@ func TestScaleDownAfterFailedUpdateKeepsAGoodReplica(t *testing.T) {
 func TestUpdateAvoidsAClosedTunnel(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
-		silent := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Severity: finding.SeverityError, Text: "w1 is silent", PeerID: c.Nodes["w1"].ID}
+		silent := &finding.Error{Cause: whypb.Cause_CAUSE_TUNNEL_CLOSED, Evidence: finding.Harm, Text: "w1 is silent", PeerID: c.Nodes["w1"].ID}
 		m1.Fault.Store(silent)
 		c.Nodes["w2"].Fault.Store(silent)
 		o.AwaitFindings("tunnel-closed:w1")

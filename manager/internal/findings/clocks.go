@@ -93,7 +93,8 @@ func (v *survey) pastClock(st *state.State, now time.Time) (found []*clusterpb.F
 		if isBehind && m.GetLeader() {
 			f := judge.NewFinding(judge.NodeSubject(st, m.GetId()), whypb.Cause_CAUSE_CLOCK_SKEW,
 				"its clock shows "+now.UTC().Format(time.DateOnly)+", but the cluster has a change from "+newest.Format(time.DateOnly))
-			f.Key, f.Severity = "history", finding.SeverityWarning
+			f.Key = "history"
+			finding.Rate(f, finding.Unproven)
 			f.Remedy += " If the clock is right: muster findings silence clock-skew " + m.GetHostname() + " --reason corrected"
 			found = append(found, f)
 		}
@@ -108,7 +109,8 @@ func (v *survey) unreachableWorkers(st *state.State) (found []*clusterpb.Finding
 		hasSession := lifecycle.Well(n) && !n.GetDescription().GetStopping()
 		if failure := v.outages[outageOf(n)].report.Failure; c.silent && failure != nil && hasSession {
 			f := judge.NewFinding(judge.NodeSubject(st, id), whypb.Cause_CAUSE_NODE_UNREACHABLE, "it has a session, but accepts no calls: "+failure.GetText())
-			f.Key, f.Severity = finding.KeyDown, finding.SeverityWarning
+			f.Key = finding.KeyDown
+			finding.Rate(f, finding.StillWorks)
 			f.Remedy = "Let the managers connect to its control port. Until then, exec, cp and the diagnosis of this node fail."
 			found = append(found, f)
 		}

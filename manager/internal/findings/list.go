@@ -45,7 +45,7 @@ func (l list) next(st *state.State, v *survey, now time.Time) list {
 	for _, f := range found {
 		f.Silence = cover.Of(f)
 		if mayBeRecovering(st, f, now) {
-			f.Severity = finding.SeverityWarning
+			finding.Rate(f, finding.Expected)
 			f.Cause += "; a node has just reconnected, so this may be out of date"
 		}
 	}

@@ -29,10 +29,7 @@ func protectionFindings(st *state.State, now time.Time) (found []*clusterpb.Find
 		if len(problems) > 0 {
 			subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_VOLUME, Id: name, Name: name}
 			f := judge.NewFinding(subject, whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, "volume "+name+": "+strings.Join(problems, "; "))
-			if !isUnprotected[name] {
-				f.Severity = finding.SeverityWarning
-			}
-			found = append(found, f)
+			found = append(found, finding.Rate(f, finding.StillWorks.If(!isUnprotected[name])))
 		}
 	}
 	return found

@@ -109,9 +109,7 @@ func (v *survey) withRefusals(st *state.State, found []*clusterpb.Finding, now t
 		text := subject.GetName() + " accepts no connections on " + listening.Format(refused) + ", and clients are refused"
 		f := judge.NewFinding(subject, whypb.Cause_CAUSE_NOT_LISTENING, text)
 		mayBeStarting := !listening.Stopped(t) && lifecycle.Uptime(t, now) < slowStart
-		if mayBeStarting || len(listening.Silent(t)) == 0 {
-			f.Severity = finding.SeverityWarning
-		}
+		finding.Rate(f, finding.Expected.If(mayBeStarting)|finding.StillWorks.If(len(listening.Silent(t)) == 0))
 		isSilenced := silence.Active(state.Silences(st), now).Find(f) != nil
 		competes := func(o *clusterpb.Finding) bool {
 			return o.GetSubject().GetId() == id && (o.GetSilence() != nil) == isSilenced

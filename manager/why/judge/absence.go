@@ -115,7 +115,7 @@ func ExcuseBackups(st *state.State, found []*clusterpb.Finding, now time.Time) [
 		cause := causes.CauseOf(f.GetCode())
 		missed := cause == whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED || cause == whypb.Cause_CAUSE_VOLUME_BACKUP_LATE
 		if ok && missed && (interrupted || isExpectedBack(n, causes.RebootTime, now)) {
-			f.Severity = causes.SeverityWarning
+			causes.Rate(f, causes.Expected)
 		}
 	}
 	return found

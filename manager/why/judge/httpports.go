@@ -25,7 +25,7 @@ func rateClosedPorts(st *state.State, reports []*clusterpb.Finding) []*clusterpb
 		}
 		counts[pathOf(f)]++
 		if slices.Contains(withdrawn, f.GetPeerId()) {
-			f.Severity = causes.SeverityError
+			causes.Rate(f, causes.Harm)
 			f.Remedy = causes.JoinRemedies([]string{f.GetRemedy(), withdrawnRemedy})
 		}
 	}

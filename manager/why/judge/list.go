@@ -43,7 +43,7 @@ func NewFinding(subject *clusterpb.FindingSubject, cause whypb.Cause, text strin
 
 // entry converts f for the list of findings.
 func (f finding) entry(subject *clusterpb.FindingSubject, advice []string) *clusterpb.Finding {
-	severity := cmp.Or(causes.Explain(f.cause).Severity, causes.SeverityWarning)
+	severity := causes.SeverityOf(f.cause, 0)
 	return &clusterpb.Finding{Code: causes.Code(f.cause), Subject: subject, Severity: severity, Cause: oneLine(f.text), Remedy: causes.JoinRemedies(advice)}
 }
 
@@ -121,7 +121,7 @@ func (l *serviceLister) lasted(since *timestamppb.Timestamp, d time.Duration) bo
 func (l *serviceLister) failedRollout() *clusterpb.Finding {
 	u := l.service.GetUpdate()
 	if !rollout.HasFailed(u) && rollout.IsPaused(u.GetState()) && l.lasted(u.GetStartedAt(), pauseGrace) {
-		return asWarning(l.entry(l.rollout()[0], u.GetStartedAt()))
+		return causes.Rate(l.entry(l.rollout()[0], u.GetStartedAt()), causes.Expected)
 	}
 	if !rollout.HasFailed(u) || rollout.IsOver(u.GetState()) && l.lasted(u.GetCompletedAt(), rollbackNotice) {
 		return nil
@@ -131,11 +131,6 @@ func (l *serviceLister) failedRollout() *clusterpb.Finding {
 		f.cause = whypb.Cause_CAUSE_ROLLED_BACK
 	}
 	return l.entry(f, u.GetStartedAt())
-}
-
-func asWarning(f *clusterpb.Finding) *clusterpb.Finding {
-	f.Severity = causes.SeverityWarning
-	return f
 }
 
 // failedRun reports a job's failed run until a later run completes.
@@ -230,10 +225,7 @@ func (l *serviceLister) failingTask(f taskDiagnosis) *clusterpb.Finding {
 		first = earlier[len(earlier)-1]
 	}
 	e := l.entry(f.finding, first.GetStatus().GetAppliedAt())
-	if l.isHarmless(f) {
-		return asWarning(e)
-	}
-	return e
+	return causes.Rate(e, causes.Unproven.If(l.isHarmless(f)))
 }
 
 // persists reports whether a task's fault is more than a single failure that a restart may repair.
@@ -268,9 +260,7 @@ func (l *serviceLister) unplaced(t *clusterpb.Task, name string, since *timestam
 		return nil
 	}
 	e := l.entry(f.finding, since)
-	if l.serves() || l.awaitsReturn(since.AsTime()) || l.isIdleAgent(f) {
-		e.Severity = causes.SeverityWarning
-	}
+	causes.Rate(e, causes.StillWorks.If(l.serves())|causes.Expected.If(l.awaitsReturn(since.AsTime()))|causes.Unproven.If(l.isIdleAgent(f)))
 	if f.cause == whypb.Cause_CAUSE_VOLUME_UNAVAILABLE {
 		e.Remedy = cmp.Or(addCopies(e, l.state, l.lostVolumes(), "", l.now), e.GetRemedy())
 	}

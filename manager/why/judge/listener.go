@@ -3,6 +3,7 @@ package judge
 import (
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/task/listening"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -41,7 +42,7 @@ func (l *serviceLister) silentPort() *clusterpb.Finding {
 		isUnexpected := len(listening.Open(t)) > 0 || len(listening.Inherited(t)) > 0
 		if listening.Stopped(t) || isUnexpected && !l.listensOn(listening.Silent(t)) {
 			text := taskName(l.state, t) + " accepts no connections on " + listening.Format(listening.Silent(t))
-			return asWarning(l.entry(finding{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: text}, t.GetStatus().GetAppliedAt()))
+			return causes.Rate(l.entry(finding{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: text}, t.GetStatus().GetAppliedAt()), causes.Unproven)
 		}
 	}
 	return nil

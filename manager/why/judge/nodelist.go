@@ -58,9 +58,7 @@ func Outage(st *state.State, n *clusterpb.Node, r Report, now time.Time) *cluste
 	if isAbsence(cause) {
 		at-- // the node's removal brings no data back
 	}
-	if isExpected || isOutOfService(n) {
-		f.Severity = causes.SeverityWarning
-	}
+	causes.Rate(f, causes.Expected.If(isExpected || isOutOfService(n)))
 	if isExpected {
 		lines = lines[:at]
 	}

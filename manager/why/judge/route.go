@@ -76,8 +76,8 @@ func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) 
 		e := f.entry(subject, remedies(f, "", ""))
 		if now.After(expiry.AsTime()) {
 			e.StartedAt = expiry
-		} else if f.cause == whypb.Cause_CAUSE_ROUTE_ORDER_FAILED {
-			e.Severity = causes.SeverityWarning
+		} else {
+			causes.Rate(e, causes.StillWorks)
 		}
 		found = append(found, e)
 	}

@@ -65,8 +65,5 @@ func (l *serviceLister) ratedRun() *clusterpb.Finding {
 	since := f.GetStartedAt().AsTime()
 	mayCatchUp := lost <= 1 && max(times.Next(since).Sub(since), l.now.Sub(since)) < runGrace
 	restartsByDesign := policy.GetOverlap() == clusterpb.JobPolicy_OVERLAP_REPLACE && causes.CauseOf(f.GetCode()) == whypb.Cause_CAUSE_RUN_TOO_LONG
-	if mayCatchUp || restartsByDesign {
-		f.Severity = causes.SeverityWarning
-	}
-	return f
+	return causes.Rate(f, causes.Expected.If(mayCatchUp || restartsByDesign))
 }

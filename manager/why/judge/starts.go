@@ -52,7 +52,8 @@ func failedStarts(st *state.State, n *clusterpb.Node, now time.Time) (found []*c
 			f.Key = causes.Victim{Kind: causes.VictimService, Name: last.GetServiceName()}.Key()
 			f.Remedy = causes.Remedy(f, causes.Args{})
 			if len(found) > 0 { // a second service shows that the node is at fault
-				f.Severity, found[0].Severity = causes.SeverityError, causes.SeverityError
+				causes.Rate(f, causes.Harm)
+				causes.Rate(found[0], causes.Harm)
 			}
 			found = append(found, f)
 		}

@@ -39,7 +39,7 @@ func NameStranded(st *state.State, found []*clusterpb.Finding, now time.Time) {
 			slices.Sort(names)
 			n, _ := st.Node(f.GetSubject().GetId())
 			if !isExpectedBack(n, rebootGrace, now) {
-				f.Severity = causes.SeverityError
+				causes.Rate(f, causes.Harm)
 			}
 			f.Cause += "; services that wait for it without a running task: " + list(names)
 			if lease.Overrun(n) > 0 {

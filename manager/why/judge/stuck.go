@@ -42,10 +42,7 @@ func (l *serviceLister) stuckTask() *clusterpb.Finding {
 		}
 		f := finding{cause: whypb.Cause_CAUSE_TASK_STUCK, text: taskName(l.state, t) + text, node: state.NodeName(l.state, t.GetNodeId())}
 		e := l.entry(f, lastProgress(t))
-		if lifecycle.Wanted(t) && !spec.IsJob(l.service.GetSpec()) && !l.serves() {
-			e.Severity = causes.SeverityError
-		}
-		return e
+		return causes.Rate(e, causes.Harm.If(lifecycle.Wanted(t) && !spec.IsJob(l.service.GetSpec()) && !l.serves()))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	causes "github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/route/dashroute"
 	"github.com/muster/muster/internal/route/routeopt"
 	"github.com/muster/muster/internal/route/routestats"
@@ -34,10 +35,7 @@ func TrafficFindings(st *state.State, traffic routetraffic.Traffic, now time.Tim
 			o := traffic.Failure(st, r, now)
 			isGap := o.GetUnavailable() > o.GetFailed() && slices.ContainsFunc(routetraffic.Services(st, r), isPlanned)
 			isOutage := o != nil && (routetraffic.IsOutage(o) || routetraffic.IsOutage(traffic.Of(r).GetLatest()))
-			if !isOutage || isGap || isMaintenance(o) {
-				e = asWarning(e)
-			}
-			found = append(found, e)
+			found = append(found, causes.Rate(e, causes.StillWorks.If(!isOutage)|causes.Expected.If(isGap || isMaintenance(o))))
 		}
 	}
 	return found

@@ -53,7 +53,7 @@ func (k streak) loop(c *container, s *standalonepb.Container, now time.Time) pro
 type failure struct {
 	kind, detail string
 	since        time.Time
-	severity     clusterpb.Finding_Severity
+	evidence     finding.Evidence
 }
 
 // next returns the failure of a container that had the failure f, or the zero value if it works.
@@ -85,9 +85,9 @@ func (f failure) next(c *container, s *standalonepb.Container, now time.Time) fa
 		return f
 	}
 	if excuse != "" {
-		return failure{kind + excuse, detail, cmp.Or(f.since, now), finding.SeverityWarning}
+		return failure{kind + excuse, detail, cmp.Or(f.since, now), finding.Unproven}
 	}
-	return failure{kind, detail, cmp.Or(f.since, now), finding.SeverityError}
+	return failure{kind, detail, cmp.Or(f.since, now), finding.Harm}
 }
 
 // Failing returns a check with one error for each container or Compose project that does not work. Calls of the check
@@ -102,7 +102,7 @@ func Failing(e *Engine) func(context.Context) error {
 		}
 		now, current, groups := time.Now(), make(map[string]failure), make(map[string][]string)
 		first := make(map[string]string) // the container that a project's remedy names
-		severities := make(map[string]clusterpb.Finding_Severity)
+		evidence := make(map[string]finding.Evidence)
 		for _, c := range e.all() {
 			s, f := c.get(), known[c.id]
 			if !e.isHostDown() {
@@ -119,7 +119,7 @@ func Failing(e *Engine) func(context.Context) error {
 			}
 			if now.Sub(f.since) >= failureGrace {
 				groups[group] = append(groups[group], name+" "+f.kind+f.detail)
-				severities[group] = max(severities[group], f.severity)
+				evidence[group] |= f.evidence
 				first[group] = min(cmp.Or(first[group], s.GetName()), s.GetName())
 			}
 		}
@@ -127,7 +127,7 @@ func Failing(e *Engine) func(context.Context) error {
 		var errs []error
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			errs = append(errs, &finding.Error{
-				Key: group, Severity: severities[group], Remedy: projectRemedy(group, first[group]),
+				Key: group, Evidence: evidence[group], Remedy: projectRemedy(group, first[group]),
 				Text: text.List(slices.Sorted(slices.Values(groups[group])), 3),
 			})
 		}

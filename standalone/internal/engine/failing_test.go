@@ -120,16 +120,16 @@ func TestUnhealthyContainerIsAnErrorOnceItHasBooted(t *testing.T) {
 			pod.Main(s.GetTask()).Health = &clusterpb.HealthCheck{Test: []string{"CMD", "probe"}}
 		})
 		c := r.Engine.all()[0]
-		expect := func(after time.Duration, want clusterpb.Finding_Severity) {
+		expect := func(after time.Duration, want finding.Evidence) {
 			time.Sleep(after)
-			if got := (failure{}).next(c, c.get(), time.Now()); got.severity != want {
+			if got := (failure{}).next(c, c.get(), time.Now()); got.evidence != want {
 				r.Errorf("got %+v, want %v", got, want)
 			}
 		}
-		expect(100*time.Second, finding.SeverityWarning)
+		expect(100*time.Second, finding.Unproven)
 		r.with(func() { r.checkCode = 0 })
 		expect(30*time.Second, 0)
 		r.with(func() { r.checkCode = 1 })
-		expect(90*time.Second, finding.SeverityError)
+		expect(90*time.Second, finding.Harm)
 	})
 }

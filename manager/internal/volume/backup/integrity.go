@@ -67,7 +67,7 @@ func checkResult(set *clusterpb.BackupSet, err error) error {
 func checkFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
 	f := failureFinding(set.GetName(), whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, "the check of the backups", set.GetCheck())
 	if !isDamaged(set) {
-		f.Severity = finding.SeverityWarning
+		finding.Rate(f, finding.Unproven)
 		f.Remedy = "No damage was found, and the leader keeps trying. To repeat the check now: muster volume backups check " + set.GetName()
 	}
 	return f

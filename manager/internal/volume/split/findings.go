@@ -30,7 +30,7 @@ func Findings(st *state.State) (found []*clusterpb.Finding) {
 			continue
 		}
 		found = append(found, &clusterpb.Finding{
-			Code: finding.Code(whypb.Cause_CAUSE_DATA_SPLIT), Severity: finding.SeverityWarning,
+			Code: finding.Code(whypb.Cause_CAUSE_DATA_SPLIT), Severity: finding.SeverityOf(whypb.Cause_CAUSE_DATA_SPLIT, 0),
 			Subject: &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE, Id: svc.GetId(), Name: svc.GetSpec().GetName()},
 			Cause:   "service " + svc.GetSpec().GetName() + ": " + strings.Join(problems, "; "), Remedy: strings.ToUpper(remedy[:1]) + remedy[1:] + ".",
 		})

@@ -40,7 +40,7 @@ type BackupTestStatus struct {
 	// other_failures are the failures that preceded a verdict of another test, oldest first, and without their output. Each
 	// stays until its own test has run again, or a user has dismissed it.
 	OtherFailures []*BackupTest `protobuf:"bytes,6,rep,name=other_failures,json=otherFailures,proto3" json:"other_failures,omitempty"`
-	// dismissed_at is when a user last dismissed the failures. dismissed_volumes are the volumes of their captures.
+	// dismissed_at is the time of the capture with which all earlier failures have ended. dismissed_volumes are its volumes.
 	DismissedAt      *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=dismissed_at,json=dismissedAt,proto3" json:"dismissed_at,omitempty"`
 	DismissedVolumes []string               `protobuf:"bytes,8,rep,name=dismissed_volumes,json=dismissedVolumes,proto3" json:"dismissed_volumes,omitempty"`
 	unknownFields    protoimpl.UnknownFields

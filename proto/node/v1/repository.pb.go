@@ -43,7 +43,7 @@ const (
 	BackupMark_KIND_SUPERSEDED BackupMark_Kind = 5
 	// RESTORED: a restore has created the series' copy, so it may be smaller than its predecessor.
 	BackupMark_KIND_RESTORED BackupMark_Kind = 6
-	// DISMISSED: a user has dismissed the failures of a volume's tests up to the mark's time.
+	// DISMISSED: the failures of a volume's tests do not extend to the backups of a series from the mark's time on.
 	BackupMark_KIND_DISMISSED BackupMark_Kind = 7
 )
 

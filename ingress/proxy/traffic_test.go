@@ -66,6 +66,27 @@ func TestTrafficClassifiesRequests(t *testing.T) {
 	}
 }
 
+func TestTrafficHasTheHistoryOfARoute(t *testing.T) {
+	n := newNode(t)
+	n.put(hostOf("shop", routeTo(&clusterpb.Route{}, newTask(t, http.HandlerFunc(respondByPath)))))
+	paths := []string{"/", "/404", "/maintenance", "/503"}
+	for _, path := range paths {
+		send(t.Context(), n.client(), "http://shop"+path, "")
+	}
+	var all []*routestatspb.RouteTraffic
+	eventually(t, "the requests are counted", func() bool {
+		all, _ = n.feed.Traffic(t.Context(), time.Hour)
+		return len(all) == 1 && all[0].GetCounts().GetRequests() == uint64(len(paths))
+	})
+	var served, ignored, failed uint64
+	for _, p := range all[0].GetHistory().GetPeriods() {
+		served, ignored, failed = served+p.GetServed(), ignored+p.GetIgnored(), failed+p.GetFailedUnknown()
+	}
+	if served != 1 || ignored != 2 || failed != 1 || all[0].GetHistory().GetFailedAge() == nil {
+		t.Errorf("got %v", all[0].GetHistory())
+	}
+}
+
 func respondByPath(w http.ResponseWriter, r *http.Request) {
 	switch r.URL.Path {
 	case "/404":

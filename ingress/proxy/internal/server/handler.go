@@ -237,6 +237,7 @@ func (x *exchange) finish(ctx context.Context) {
 		service = x.route.service
 		result := x.outcome(ctx)
 		x.route.outcomes[result].Add(1)
+		x.addToHistory(result)
 		if x.backend != nil {
 			x.backend.recent.add(result)
 			if result == outcomeFailed && x.backend.suspect() {

@@ -103,7 +103,8 @@ func (c *counters) totalsAt(at time.Duration) totals {
 	return totals{}
 }
 
-// traffic returns the routes that have had a request in the window, or recently.
+// traffic returns the routes that have had a request. One without a request in the window, or recently, has only its
+// history.
 func (h *history) traffic(window time.Duration) (all []*routestatspb.RouteTraffic) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -111,15 +112,15 @@ func (h *history) traffic(window time.Duration) (all []*routestatspb.RouteTraffi
 	for name, host := range h.table().hosts.All() {
 		for _, r := range host.routes {
 			now, before := r.totals(at), func(d time.Duration) totals { return r.totalsAt(windowStart(at, d)) }
-			if now.duration.Count == before(max(window, routestats.RecentWindow)).duration.Count {
-				continue
+			t := &routestatspb.RouteTraffic{Host: name, Path: r.path, Exact: r.exact, OwnerId: r.serviceID, History: r.requests.Report()}
+			if now.duration.Count != before(max(window, routestats.RecentWindow)).duration.Count {
+				t.Counts, t.Tasks = now.countsSince(before(window)), r.taskOutcomes()
+				t.Counts.RequestsPerSecond = float64(t.GetCounts().GetRequests()) / max(at-windowStart(at, window), time.Second).Seconds()
+				t.Recent, t.Latest = now.outcomesSince(before(routestats.RecentWindow)), now.outcomesSince(before(tick))
 			}
-			counts := now.countsSince(before(window))
-			counts.RequestsPerSecond = float64(counts.GetRequests()) / max(at-windowStart(at, window), time.Second).Seconds()
-			all = append(all, &routestatspb.RouteTraffic{
-				Host: name, Path: r.path, Exact: r.exact, OwnerId: r.serviceID, Tasks: r.taskOutcomes(),
-				Counts: counts, Recent: now.outcomesSince(before(routestats.RecentWindow)), Latest: now.outcomesSince(before(tick)),
-			})
+			if t.GetCounts() != nil || t.GetHistory() != nil {
+				all = append(all, t)
+			}
 		}
 	}
 	return all

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"strings"
 	"time"
+
+	"github.com/muster/muster/internal/route/requesthistory"
 )
 
 // outcome is what a request shows about the tasks of its route. See routestats.v1.Outcomes.
@@ -50,4 +53,24 @@ func (x *exchange) outcome(ctx context.Context) outcome {
 func (x *exchange) hasHung() bool {
 	wait := time.Since(x.startedAt)
 	return wait >= minHang && (x.backend.suspect() || x.route.waits.isOverdue(x.resource, wait))
+}
+
+// addToHistory records a request that depended on the tasks. It must be called before the backend is released.
+func (x *exchange) addToHistory(o outcome) {
+	r := requesthistory.Request{Client: x.client, Method: x.in.Method, Path: strings.TrimPrefix(x.path(), x.route.prefix())}
+	switch code := x.out.code; {
+	case o == outcomeNone:
+		return
+	case o == outcomeUnavailable:
+		r.Result = requesthistory.Unavailable
+	case o == outcomeMaintenance:
+		r.Result = requesthistory.Maintenance
+	case o == outcomeFailed && x.backend != nil && x.backend.suspect():
+		r.Result = requesthistory.Unreachable
+	case o == outcomeFailed:
+		r.Result = requesthistory.Failed
+	case code == http.StatusBadRequest, code == http.StatusNotFound, code == http.StatusMethodNotAllowed:
+		r.Result = requesthistory.Rejected
+	}
+	x.route.requests.Add(r)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/route/locality"
+	"github.com/muster/muster/internal/route/requesthistory"
 	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -55,6 +56,7 @@ type counters struct {
 	duration  histogram.Histogram
 	outcomes  [outcomeNone + 1]atomic.Uint64
 	waits     usualWaits
+	requests  *requesthistory.History
 	// earlier belongs to the history. It has a copy for each tick at which the counters had changed, oldest first.
 	earlier []totals
 }
@@ -70,7 +72,7 @@ func newRoute(m *dispatchpb.MeshRoute, previous *route, self locality.Node) *rou
 	}
 	earlier := make(map[backendKey]*backend)
 	if previous == nil {
-		r.counters = new(counters)
+		r.counters = &counters{requests: requesthistory.New()}
 	} else {
 		r.counters = previous.counters
 		for _, b := range previous.backends {

@@ -36,6 +36,7 @@ type Error struct {
 	Remedy   string
 	Commands []string
 	PeerID   string
+	Affected []string
 }
 
 // Error returns the text.

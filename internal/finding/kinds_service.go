@@ -146,7 +146,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_ROUTE_DNS_FAILED, Title: "DNS records not updated", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
 		"Correct the zone, the node labels or the --acme-dns settings of muster swarm update. The leader retries every minute.",
 	}},
-	{Cause: whypb.Cause_CAUSE_ROUTE_ORDER_FAILED, Title: "certificate order failed", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_ROUTE_ORDER_FAILED, Title: "certificate order failed", Severity: SeverityError, ErrorIf: Imminent, WarningIf: StillWorks, Remedies: []string{
 		"Without a DNS challenge, the host must resolve to nodes of this cluster, and the certificate authority must reach their port 80 or 443.",
 		"The order is retried automatically. To retry it now: muster route retry {host}",
 		"For a host that is not public, use tls=internal or tls=SECRET.",
@@ -154,7 +154,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_INVALID, Title: "route certificate invalid", Severity: SeverityError, Explains: []whypb.Cause{whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING}, Remedies: []string{
 		"Check the clock. If the certificate is in a secret, replace it: muster secret update {secret} FILE",
 	}},
-	{Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING, Title: "route certificate expiring", Verdict: verdictOK, Severity: SeverityWarning, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING, Title: "route certificate expiring", Verdict: verdictOK, Severity: SeverityWarning, ErrorIf: Imminent, Remedies: []string{
 		"Replace the certificate: muster secret update {secret} FILE",
 	}},
 	{Cause: whypb.Cause_CAUSE_ROUTE_AUTH_SERVER_MISSING, Title: "authentication server missing", Severity: SeverityError, Remedies: []string{

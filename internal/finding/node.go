@@ -62,6 +62,7 @@ func OfNode(nodeID, name string, reported []*clusterpb.Finding) []*clusterpb.Fin
 func merge(f, reported *clusterpb.Finding) {
 	f.Cause = oneLine(f.GetCause()+"\n"+reported.GetCause(), maxText)
 	f.Severity = max(f.GetSeverity(), reported.GetSeverity())
+	f.Affected = Parts(f.GetAffected(), reported.GetAffected())
 	if reported.GetStartedAt().AsTime().Before(f.GetStartedAt().AsTime()) {
 		f.StartedAt = reported.GetStartedAt()
 	}

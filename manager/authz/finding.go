@@ -41,6 +41,7 @@ func (f filter) canReadFinding(found *clusterpb.Finding) bool {
 func summarizeFinding(f *clusterpb.Finding) {
 	if f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE {
 		f.Cause, f.Remedy, f.Key, f.Commands = summarize(f.GetCause()), "Contact an administrator.", "", nil
+		f.Affected = nil
 	}
 }
 

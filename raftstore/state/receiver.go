@@ -111,6 +111,9 @@ func (tx *tx) queueNotifications(c *raftpb.QueueNotifications) {
 			continue
 		case n.GetFinding().GetSeverity() > f.GetSeverity(), f.GetSilence() != nil:
 			r.Open[n.GetFindingId()] = n.GetFinding()
+		case open && len(n.GetFinding().GetAffected()) > len(f.GetAffected()):
+			r.Open[n.GetFindingId()] = shallow(n.GetFinding())
+			r.Open[n.GetFindingId()].Severity = f.GetSeverity()
 		default:
 			continue
 		}

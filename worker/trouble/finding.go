@@ -40,7 +40,7 @@ func (f Failure) Finding() *clusterpb.Finding {
 	d := f.classify()
 	return &clusterpb.Finding{
 		Code: finding.Code(d.Cause), Key: d.Key, Severity: f.severity(), Cause: f.String(), Remedy: d.Remedy, Commands: d.Commands,
-		PeerId: d.PeerID, StartedAt: timestamppb.New(f.Since),
+		PeerId: d.PeerID, Affected: d.Affected, StartedAt: timestamppb.New(f.Since),
 	}
 }
 
@@ -141,6 +141,9 @@ func detailsOf(err error) (d finding.Error, ok bool) {
 		return d, false
 	}
 	d.Cause, d.PeerID, d.Commands = faults[f.Fault], f.NodeID, f.Commands
+	if f.Fault == ingress.PortUnreachable || f.Fault == ingress.PortShadowed {
+		d.Affected = f.Ports
+	}
 	switch isHTTP := slices.Contains(f.Ports, "80/tcp") || slices.Contains(f.Ports, "443/tcp"); {
 	case f.Fault == ingress.PortDropped:
 		d.Key = strings.Join(f.Ports, " ")

@@ -66,6 +66,14 @@ func TestEachProblemHasItsOwnStart(t *testing.T) {
 	})
 }
 
+func TestClosedPortsAreThePartsOfOneFinding(t *testing.T) {
+	ports := []string{"8301/tcp", "8302/tcp"}
+	found := Findings("n", "n", []Failure{{Err: &ingress.Finding{Fault: ingress.PortUnreachable, NodeID: "a", Ports: ports}}})
+	if len(found) != 1 || !slices.Equal(found[0].GetAffected(), ports) {
+		t.Errorf("got %v", found)
+	}
+}
+
 func TestAttachedChecksEndWithTheMembership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var host, member fault

@@ -2,11 +2,14 @@ package findings
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/internal/finding"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 func TestAbsorbedFindingEndsOnlyWhenItsServiceWorks(t *testing.T) {
@@ -66,5 +69,26 @@ func TestStrictExitStatusCountsWarnings(t *testing.T) {
 		o.Run(m1, "findings --exit-code", 0, "host-shut-down")
 		o.Run(m1, "findings --strict", 6, "host-shut-down")
 		c.Restart(c.Nodes["w1"])
+	})
+}
+
+func TestSecondClosedPortOfANodeIsSent(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Idle: 1}, func(ctx context.Context, c *cluster.Cluster) {
+		o, w1 := scenario.Operator{Cluster: c}, c.Nodes["w1"]
+		hook := scenario.ServeWebhook(c, "i1")
+		defer hook.Close()
+		scenario.RunOnM1(ctx, c, "notify add ops --format slack --url "+hook.URL)
+		closePorts := func(messages int, ports ...string) {
+			c.Nodes["m1"].Fault.Store(&finding.Error{Cause: whypb.Cause_CAUSE_PORT_UNREACHABLE, Text: strings.Join(ports, " "), PeerID: w1.ID, Affected: ports})
+			time.Sleep(time.Minute)
+			o.ExpectSent(hook, "WARNING node w1: port-unreachable", messages)
+		}
+		closePorts(1, "8301/tcp")
+		closePorts(2, "8301/tcp", "8302/tcp")
+		closePorts(2, "8302/tcp")
+		closePorts(2, "8301/tcp", "8302/tcp")
+		if hook.Count("8302/tcp") != 1 || hook.Count("ENDED") != 0 {
+			c.T().Errorf("received %s", hook.Bodies)
+		}
 	})
 }

@@ -125,6 +125,7 @@ func TestRouteCertificatesAffectHealth(t *testing.T) {
 		o.RunWithInput("m1", pair(time.Minute), "secret create pair -", 0, "")
 		scenario.RunOnM1(ctx, c, "service create -q --name a --route host=a.org,port=80,tls=pair nginx")
 		o.Run(m1, "swarm health", 0, "[route-certificate-expiring]")
+		o.Run(m1, "findings --exit-code", 6, "route-certificate-expiring")
 		time.Sleep(time.Minute)
 		o.Run(m1, "swarm health", 1, "error: a.org: the certificate expired")
 		o.RunWithInput("m1", pair(1000*time.Hour), "secret update pair -", 0, "")

@@ -106,6 +106,9 @@ const (
 
 	FencedAge = Gate(format.Seventh) // a removed node's copy counts as lost from the end of an extended lease
 
+	RequestHistories = Gate(format.Seventh) // every proxy reports the latest requests of its routes
+	AffectedParts    = Gate(format.Seventh) // a receiver is notified of each new part of an open finding
+
 	LostRestores = Gate(format.Seventh) // a user's restore that ends when the lost data returns
 
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/manager/internal/routes"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
@@ -27,6 +28,7 @@ func withFindings(l list) *quorumpb.GetHealthResponse {
 	}
 	for _, f := range l.findings {
 		added := problemOf(f)
+		added.Warning = added.GetWarning() || l.hasValidCertificate(f)
 		switch status := statuses[added.GetNodeId()]; {
 		case unmatched[finding.ID(f)] == nil:
 			continue
@@ -49,6 +51,18 @@ func withFindings(l list) *quorumpb.GetHealthResponse {
 	h.Healthy = !slices.ContainsFunc(failures, func(p *quorumpb.Problem) bool { return !p.GetSilenced() })
 	h.Problems = slices.Concat(failures, warnings)
 	return h
+}
+
+// hasValidCertificate reports whether f is about a route's certificate that has not expired yet. It must not hold up the
+// scripts that wait for the cluster's health.
+func (l list) hasValidCertificate(f *clusterpb.Finding) bool {
+	cause := finding.CauseOf(f.GetCode())
+	if cause != whypb.Cause_CAUSE_ROUTE_ORDER_FAILED && cause != whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING {
+		return false
+	}
+	h, _ := l.state.Host(f.GetSubject().GetId())
+	end := routes.Status(l.state, h, l.at).GetNotAfter()
+	return end != nil && end.AsTime().After(l.at)
 }
 
 // supersedes reports whether a problem only repeats a manager's warnings, which the list has folded into their causes.

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/port"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -57,6 +58,19 @@ func closedPorts(st *state.State, serviceID string, now time.Time) (closed []uin
 		return nil, nil
 	}
 	return closed, oldest
+}
+
+// staysClosed reports whether all ports of a service are still closed, whether or not clients keep trying.
+func staysClosed(st *state.State, serviceID string, now time.Time) bool {
+	closed, t := closedPorts(st, serviceID, now)
+	return len(closed) > 0 && len(listening.Silent(t)) > 0
+}
+
+func portNames(ports []uint32) (names []string) {
+	for _, p := range ports {
+		names = append(names, port.TCP(p).String())
+	}
+	return finding.Parts(names)
 }
 
 func closedSince(t *clusterpb.Task) time.Time {
@@ -108,6 +122,7 @@ func (v *survey) withRefusals(st *state.State, found []*clusterpb.Finding, now t
 		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE, Id: id, Name: t.GetServiceName()}
 		text := subject.GetName() + " accepts no connections on " + listening.Format(refused) + ", and clients are refused"
 		f := judge.NewFinding(subject, whypb.Cause_CAUSE_NOT_LISTENING, text)
+		f.Affected = portNames(refused)
 		mayBeStarting := !listening.Stopped(t) && lifecycle.Uptime(t, now) < slowStart
 		finding.Rate(f, finding.Expected.If(mayBeStarting)|finding.StillWorks.If(len(listening.Silent(t)) == 0))
 		isSilenced := silence.Active(state.Silences(st), now).Find(f) != nil
@@ -118,7 +133,7 @@ func (v *survey) withRefusals(st *state.State, found []*clusterpb.Finding, now t
 		case i < 0:
 			found = append(found, f)
 		case found[i].GetCode() == f.GetCode(): // its remedy may name a rollback
-			found[i].Severity, found[i].Cause = f.GetSeverity(), f.GetCause()
+			found[i].Severity, found[i].Cause, found[i].Affected = f.GetSeverity(), f.GetCause(), f.GetAffected()
 		case found[i].GetSeverity() < f.GetSeverity():
 			found[i] = f
 		}

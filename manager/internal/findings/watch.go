@@ -31,6 +31,8 @@ type Watcher struct {
 	created time.Time
 	// instances maps a node's ID to the daemon process that was running when the node was last part of a finding.
 	instances map[string]string
+	// failures has the routes that have failed in this term, by the IDs of their findings.
+	failures map[string]routeFailure
 }
 
 // Snapshot is the result of [Watcher.Poll].
@@ -44,7 +46,7 @@ type Snapshot struct {
 
 // Watch returns a watcher for a term that starts now.
 func (s *Server) Watch() *Watcher {
-	return &Watcher{server: s, created: time.Now(), instances: make(map[string]string)}
+	return &Watcher{server: s, created: time.Now(), instances: make(map[string]string), failures: make(map[string]routeFailure)}
 }
 
 // Poll returns the current findings. It does not wait for unresponsive nodes.
@@ -53,6 +55,7 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 	if l.survey.started.Before(w.created) {
 		return Snapshot{Unknown: func(*clusterpb.Finding) bool { return true }}
 	}
+	w.trackFailures(l)
 	var confirmed []*clusterpb.Finding
 	surveyed, derived := byID(l.survey.findings()), byID(l.derived)
 	for _, f := range l.findings {
@@ -72,7 +75,8 @@ func (w *Watcher) Poll(ctx context.Context) Snapshot {
 		}
 	}
 	return Snapshot{Findings: confirmed, Unknown: func(f *clusterpb.Finding) bool {
-		return derived[finding.ID(f)] != nil || l.isAbsorbed(f) || l.hasBrokenService(f) || judge.AwaitsStart(l.state, f, l.at) || w.isUnknown(l, f)
+		persists := derived[finding.ID(f)] != nil || l.isAbsorbed(f) || l.hasBrokenService(f)
+		return persists || judge.AwaitsStart(l.state, f, l.at) || w.awaitsRecovery(l, f) || w.isUnknown(l, f)
 	}}
 }
 
@@ -96,10 +100,8 @@ func (l list) hasBrokenService(f *clusterpb.Finding) bool {
 	if svc, ok := l.state.Service(f.GetSubject().GetId()); ok {
 		return isBroken(svc)
 	}
-	h, _ := l.state.Host(f.GetSubject().GetId())
-	return slices.ContainsFunc(h.GetRoutes(), func(r *clusterpb.HostRoute) bool {
-		return f.GetKey() == spec.RouteName(r.GetRoute()) && slices.ContainsFunc(routetraffic.Services(l.state, r), isBroken)
-	})
+	r := routeOf(l.state, f)
+	return r != nil && slices.ContainsFunc(routetraffic.Services(l.state, r), isBroken)
 }
 
 // mayBeRecovering reports whether f is a broken path that the absence of one of its ends explains. The first report

@@ -13,6 +13,8 @@ import (
 const (
 	// startHold is how long a finding must be present to start, and how long a higher severity must last.
 	startHold = 2 * time.Second
+	// partHold is how long a finding must not have gained a part before its new parts are sent, in one notification.
+	partHold = 20 * time.Second
 	// A finding must be absent for minEndHold to end. Each time it starts again within flapWindow, that time grows by
 	// holdFactor, up to maxEndHold.
 	minEndHold = 4 * time.Second
@@ -28,6 +30,8 @@ type history struct {
 	finding *clusterpb.Finding
 	// raisedAt is when the severity last rose, or the finding was last silenced.
 	raisedAt time.Time
+	// grownAt is when the finding last gained a part.
+	grownAt time.Time
 	// present is the last sample, which has been the same since changedAt. active is its damped value.
 	present, active bool
 	changedAt       time.Time
@@ -46,6 +50,9 @@ func (d damper) observe(findings []*clusterpb.Finding, unknown func(*clusterpb.F
 		}
 		if f.GetSeverity() > d[id].finding.GetSeverity() || f.GetSilence() != nil {
 			d[id].raisedAt = now
+		}
+		if finding.HasNewPart(f, d[id].finding) {
+			d[id].grownAt = now
 		}
 		d[id].finding = f
 	}

@@ -38,3 +38,13 @@ func incident(f *clusterpb.Finding) string {
 		return finding.ID(f)
 	}
 }
+
+// withoutParts returns copies of the findings for a state format that cannot store their parts.
+func withoutParts(current []*clusterpb.Finding) (found []*clusterpb.Finding) {
+	for _, f := range current {
+		f = protocopy.Shallow(f)
+		f.Affected = nil
+		found = append(found, f)
+	}
+	return found
+}

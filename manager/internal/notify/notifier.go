@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/findings"
 	"github.com/muster/muster/manager/internal/job"
@@ -70,7 +71,11 @@ func (n *Notifier) Lead(term context.Context, poll func(context.Context) finding
 
 func (n *Notifier) enqueue(ctx context.Context, receivers []*clusterpb.Receiver, d damper, current findings.Snapshot) {
 	now := time.Now()
-	d.observe(withAnnouncedCodes(current.Findings, receivers), current.Unknown, now)
+	found := withAnnouncedCodes(current.Findings, receivers)
+	if !feature.AffectedParts.In(n.cfg.Store.State().Cluster()) {
+		found = withoutParts(found)
+	}
+	d.observe(found, current.Unknown, now)
 	for _, r := range receivers {
 		name, list := r.GetSpec().GetName(), plan(r, d, current.Unknown, now)
 		if len(list) == 0 {

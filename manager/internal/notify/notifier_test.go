@@ -156,6 +156,24 @@ func TestStartEscalationAndEndNextToAHungReceiver(t *testing.T) {
 	})
 }
 
+func TestNewPartIsSentOnceAndKeepsTheSeverity(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		affect := func(severity clusterpb.Finding_Severity, parts ...string) {
+			f.current = []*clusterpb.Finding{{Code: "a", Severity: severity, Affected: parts}}
+			f.mu.Unlock()
+			defer f.mu.Lock()
+			time.Sleep(time.Minute)
+		}
+		affect(finding.SeverityError, "db")
+		affect(finding.SeverityWarning, "web")
+		f.expect("started a", "started a")
+		f.resign()
+		f.lead()
+		affect(finding.SeverityError, "db", "web")
+		f.expect()
+	})
+}
+
 func TestFlappingBecomesOneFinding(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		for range 50 {

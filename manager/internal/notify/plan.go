@@ -31,7 +31,8 @@ func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool
 		lostWrites := finding.CauseOf(h.finding.GetCode()) == whypb.Cause_CAUSE_FAILED_OVER
 		wanted := severity == finding.SeverityError || lostWrites || !r.GetSpec().GetErrorsOnly()
 		open, isSilenced := r.GetOpen()[id], h.finding.GetSilence() != nil
-		isNews := severity > open.GetSeverity() || open.GetSilence() != nil
+		hasGrown := open != nil && finding.HasNewPart(h.finding, open) && now.Sub(h.grownAt) >= partHold
+		isNews := severity > open.GetSeverity() || open.GetSilence() != nil || hasGrown
 		switch {
 		case isSilenced && open != nil && open.GetSilence() == nil:
 			mark := &clusterpb.Finding{Silence: &clusterpb.Silence{Id: h.finding.GetSilence().GetId()}}
@@ -48,7 +49,10 @@ func plan(r *clusterpb.Receiver, d damper, unknown func(*clusterpb.Finding) bool
 	free := maxQueue - len(r.GetQueue())
 	starts = mostSevere(withinOpenLimit(r, starts), free)
 	for _, n := range starts {
+		// The parts that have recovered stay, so that a flapping one is sent once.
+		parts := finding.Parts(r.GetOpen()[n.GetFindingId()].GetAffected(), n.GetFinding().GetAffected())
 		n.Finding = truncate(n.GetFinding(), now)
+		n.Finding.Affected = parts
 	}
 	return slices.Concat(marks, starts, mostSevere(ends, free-len(starts)))
 }

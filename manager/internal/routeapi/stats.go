@@ -45,7 +45,7 @@ func (s *StatsServer) GetRouteStats(ctx context.Context, r *routestatspb.GetRout
 	traffic, warnings := s.Nodes.Measure(ctx, st, window)
 	resp := &routestatspb.GetRouteStatsResponse{Warnings: warnings}
 	for route := range all(st) {
-		stats := &routestatspb.RouteStats{Route: route, Counts: traffic.Of(route).GetCounts(), Failing: traffic.Failure(st, route, time.Now()) != nil}
+		stats := &routestatspb.RouteStats{Route: route, Counts: traffic.Of(route).GetCounts(), Failing: traffic.IsFailing(st, route, time.Now())}
 		for _, svc := range routetraffic.Services(st, route) {
 			stats.ServiceIds = append(stats.ServiceIds, svc.GetId())
 		}

@@ -34,6 +34,18 @@ func Status(st *state.State, h *clusterpb.Host, now time.Time) *controlpb.Certif
 	return s
 }
 
+// Lifetime returns the length of the validity period of the certificate that a host serves, or 0 if it has none.
+func Lifetime(st *state.State, h *clusterpb.Host) time.Duration {
+	content := h.GetInterim()
+	if name := state.Secured(h).GetSecret(); name != "" {
+		content = state.RouteSecret(st, name)
+	}
+	if leaf := firstCertificate(content); leaf != nil {
+		return leaf.NotAfter.Sub(leaf.NotBefore)
+	}
+	return h.GetCertificate().GetNotAfter().AsTime().Sub(h.GetCertificate().GetNotBefore().AsTime())
+}
+
 // Directory returns the URL of the ACME directory from which a host needs a certificate, or "" if it needs none.
 // It returns [spec.NoACMEDirectory] if the host needs one, but orders are turned off.
 func Directory(st *state.State, h *clusterpb.Host) string {

@@ -31,8 +31,8 @@ func (t Traffic) Failure(st *state.State, r *clusterpb.HostRoute, now time.Time)
 	if !mostlyFail(recent) || routestats.Errors(latest) == 0 && latest.GetServed() >= minRecovery {
 		return nil
 	}
-	if routeopt.AuthServer(r.GetRoute()).Name != "" && state.AuthServer(st, r.GetRoute()) == nil {
-		return nil // the missing server is a finding
+	if lacksAuthServer(st, r) || t.histories[keyOf(r)].isHarmless(t.at) {
+		return nil
 	}
 	services := Services(st, r)
 	if len(services) > 0 && !slices.ContainsFunc(services, wantsTasks) {
@@ -49,6 +49,11 @@ func (t Traffic) Failure(st *state.State, r *clusterpb.HostRoute, now time.Time)
 		return nil
 	}
 	return recent
+}
+
+// lacksAuthServer reports whether a route's authentication server is missing, which is a finding of its own.
+func lacksAuthServer(st *state.State, r *clusterpb.HostRoute) bool {
+	return routeopt.AuthServer(r.GetRoute()).Name != "" && state.AuthServer(st, r.GetRoute()) == nil
 }
 
 // IsUnanswered reports whether the clients of a route keep leaving, and none is served.

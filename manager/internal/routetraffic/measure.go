@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/route/routestats"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -26,15 +27,28 @@ type routeKey struct {
 	exact             bool
 }
 
+func keyOf(r *clusterpb.HostRoute) routeKey {
+	return routeKey{r.GetRoute().GetHost(), cmp.Or(r.GetRoute().GetPath(), "/"), r.GetOwnerId(), r.GetRoute().GetExact()}
+}
+
+func reportedKey(r *routestatspb.RouteTraffic) routeKey {
+	return routeKey{r.GetHost(), r.GetPath(), r.GetOwnerId(), r.GetExact()}
+}
+
 // Traffic is the sum of the nodes' counts, for each route that has had requests. The zero value has no requests.
 type Traffic struct {
-	routes map[routeKey]*routestatspb.RouteTraffic
+	// at is when the measurement started.
+	at        time.Time
+	routes    map[routeKey]*routestatspb.RouteTraffic
+	histories map[routeKey]history
 	// served has the names of the routes that work on some node.
 	served map[string]bool
 }
 
 func newTraffic() Traffic {
-	return Traffic{routes: make(map[routeKey]*routestatspb.RouteTraffic), served: make(map[string]bool)}
+	return Traffic{
+		at: time.Now(), routes: make(map[routeKey]*routestatspb.RouteTraffic), histories: make(map[routeKey]history), served: make(map[string]bool),
+	}
 }
 
 // Served returns the sorted names of the routes that some node has just served with hardly an error.
@@ -42,7 +56,7 @@ func (t Traffic) Served() []string { return slices.Sorted(maps.Keys(t.served)) }
 
 // Of returns the traffic of a route, or nil.
 func (t Traffic) Of(r *clusterpb.HostRoute) *routestatspb.RouteTraffic {
-	return t.routes[routeKey{r.GetRoute().GetHost(), cmp.Or(r.GetRoute().GetPath(), "/"), r.GetOwnerId(), r.GetRoute().GetExact()}]
+	return t.routes[keyOf(r)]
 }
 
 // Measure sums the traffic of all nodes in a window. It returns a warning for each missing node. Without routes, no proxy
@@ -57,14 +71,28 @@ func (nodes *Nodes) Measure(ctx context.Context, st *state.State, window time.Du
 	t = newTraffic()
 	warnings = nodes.queryAll(ctx, st, measureTimeout, func(ctx context.Context, _ *clusterpb.Node, proxy routestatspb.ProxyServiceClient) error {
 		resp, err := proxy.MeasureRoutes(ctx, &routestatspb.MeasureRoutesRequest{Window: durationpb.New(window)})
+		var earlier *routestatspb.MeasureRoutesResponse
+		if err == nil && mayBeOlder(st, resp) {
+			earlier, err = proxy.MeasureRoutes(ctx, &routestatspb.MeasureRoutesRequest{Window: durationpb.New(routestats.DefaultWindow)})
+		}
 		mu.Lock()
 		defer mu.Unlock()
 		for _, r := range resp.GetRoutes() {
 			t.add(r)
 		}
+		for _, r := range earlier.GetRoutes() {
+			t.addHistory(r)
+		}
 		return err
 	})
 	return t, warnings
+}
+
+// mayBeOlder reports whether a response may come from a proxy that keeps no history. Its successes of the last minutes
+// must then be queried, because they refute the failures in the histories of the other nodes.
+func mayBeOlder(st *state.State, resp *routestatspb.MeasureRoutesResponse) bool {
+	hasHistory := func(r *routestatspb.RouteTraffic) bool { return r.GetHistory() != nil }
+	return !feature.RequestHistories.In(st.Cluster()) && !slices.ContainsFunc(resp.GetRoutes(), hasHistory)
 }
 
 // HasRoutes reports whether the nodes run their proxies.
@@ -77,9 +105,18 @@ func HasRoutes(st *state.State) bool {
 	return false
 }
 
+func (t Traffic) addHistory(r *routestatspb.RouteTraffic) {
+	key := reportedKey(r)
+	t.histories[key] = t.histories[key].with(r, time.Now())
+}
+
 func (t Traffic) add(r *routestatspb.RouteTraffic) {
 	const statusClasses = 6
-	key := routeKey{r.GetHost(), r.GetPath(), r.GetOwnerId(), r.GetExact()}
+	t.addHistory(r)
+	if r.GetHistory() != nil && r.GetCounts() == nil { // it has no recent requests
+		return
+	}
+	key := reportedKey(r)
 	if isServing(r) {
 		t.served[routestats.Name(key.host, key.path, key.exact)] = true
 	}

@@ -100,6 +100,7 @@ func foldPaths(st *state.State, reports []*clusterpb.Finding) (folded []*cluster
 func mergeReports(st *state.State, nodeID string, reports []*clusterpb.Finding) *clusterpb.Finding {
 	isOwn := func(f *clusterpb.Finding) bool { return f.GetSubject().GetId() == nodeID }
 	merged := reports[max(0, slices.IndexFunc(reports, isOwn))]
+	merged.Affected = affectedParts(st, nodeID, reports)
 	peers := make(map[string]bool)
 	var commands []string
 	for _, f := range reports {
@@ -126,4 +127,23 @@ func mergeReports(st *state.State, nodeID string, reports []*clusterpb.Finding) 
 	}
 	merged.Key, merged.Commands = causes.KeyPaths, commands
 	return merged
+}
+
+// affectedParts returns the ports in the reports about a node, and the peers whose paths broke well after the first. The
+// reports of one fault arrive within seconds, and need no second notification.
+func affectedParts(st *state.State, nodeID string, reports []*clusterpb.Finding) (parts []string) {
+	first := slices.MinFunc(reports, func(a, b *clusterpb.Finding) int { return a.GetStartedAt().AsTime().Compare(b.GetStartedAt().AsTime()) })
+	for _, f := range reports {
+		parts = causes.Parts(parts, f.GetAffected())
+		isLater := f.GetStartedAt().AsTime().Sub(first.GetStartedAt().AsTime()) > longGrace
+		if !isLater || pathOf(f) == pathOf(first) || causes.KindOf(f).IsAboutPeer {
+			continue
+		}
+		peer := f.GetPeerId()
+		if peer == nodeID {
+			peer = f.GetSubject().GetId()
+		}
+		parts = causes.Parts(parts, []string{state.NodeName(st, peer)})
+	}
+	return parts
 }

@@ -9,12 +9,18 @@ import (
 	"github.com/muster/muster/manager/internal/routes"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/spec"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// secretNotice is the advance warning for the expiry of a certificate in a secret, which muster cannot renew.
-const secretNotice = 14 * 24 * time.Hour
+const (
+	// secretNotice is the advance warning for the expiry of a certificate that muster cannot renew.
+	secretNotice = 14 * 24 * time.Hour
+	// An expiry is imminent in the last lastShare of a certificate's lifetime, but for at most lastDays. Renewals start
+	// in the last third.
+	lastShare, lastDays = 6, 7 * 24 * time.Hour
+)
 
 // diagnoseRoutes checks the hosts in the service's routes, and reports each host whose certificate is missing, invalid
 // or not renewed, or whose authentication server is missing.
@@ -51,12 +57,18 @@ func diagnoseHost(st *state.State, h *clusterpb.Host, now time.Time) (f finding,
 	case state.Secured(h).GetSecret() != "" && end.Sub(now) < secretNotice:
 		f.cause = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING
 		f.text += ": the certificate in secret " + state.Secured(h).GetSecret() + " expires at " + end.Format(time.RFC3339)
+	case routes.Directory(st, h) == spec.NoACMEDirectory && end.Sub(now) < min(secretNotice, routes.Lifetime(st, h)/3):
+		f.cause, f.remedy = whypb.Cause_CAUSE_ROUTE_CERTIFICATE_EXPIRING, "Turn the orders on (muster swarm update --acme-directory), or use tls=internal or tls=SECRET."
+		f.text += ": the certificate expires at " + end.Format(time.RFC3339) + ", and the cluster orders no certificates"
+	}
+	if f.cause == whypb.Cause_CAUSE_ROUTE_ORDER_FAILED && s.GetNotAfter().AsTime().After(now) {
+		f.text += "; the current certificate expires at " + s.GetNotAfter().AsTime().Format(time.RFC3339)
 	}
 	return f, s.GetNotAfter()
 }
 
 // RouteFindings returns a finding for each host whose certificate is unusable or at risk, or whose authentication
-// server is missing, or whose DNS records fail. A failed renewal is a warning while the old certificate is valid.
+// server is missing, or whose DNS records fail. A valid certificate is a warning until its expiry is imminent.
 func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 	for host, err := range st.Secrets().GetPublishedHosts() {
 		if err != "" {
@@ -77,7 +89,7 @@ func RouteFindings(st *state.State, now time.Time) (found []*clusterpb.Finding) 
 		if now.After(expiry.AsTime()) {
 			e.StartedAt = expiry
 		} else {
-			causes.Rate(e, causes.StillWorks)
+			causes.Rate(e, causes.StillWorks|causes.Imminent.If(expiry.AsTime().Sub(now) < min(lastDays, routes.Lifetime(st, h)/lastShare)))
 		}
 		found = append(found, e)
 	}

@@ -41,6 +41,7 @@ func NameStranded(st *state.State, found []*clusterpb.Finding, now time.Time) {
 			if !isExpectedBack(n, rebootGrace, now) {
 				causes.Rate(f, causes.Harm)
 			}
+			f.Affected = causes.Parts(names)
 			f.Cause += "; services that wait for it without a running task: " + list(names)
 			if lease.Overrun(n) > 0 {
 				f.Cause += " (their containers outlast the daemon, and may still serve and write)"

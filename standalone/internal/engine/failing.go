@@ -101,8 +101,7 @@ func Failing(e *Engine) func(context.Context) error {
 			return nil
 		}
 		now, current, groups := time.Now(), make(map[string]failure), make(map[string][]string)
-		first := make(map[string]string) // the container that a project's remedy names
-		evidence := make(map[string]finding.Evidence)
+		evidence, names := make(map[string]finding.Evidence), make(map[string][]string)
 		for _, c := range e.all() {
 			s, f := c.get(), known[c.id]
 			if !e.isHostDown() {
@@ -120,15 +119,16 @@ func Failing(e *Engine) func(context.Context) error {
 			if now.Sub(f.since) >= failureGrace {
 				groups[group] = append(groups[group], name+" "+f.kind+f.detail)
 				evidence[group] |= f.evidence
-				first[group] = min(cmp.Or(first[group], s.GetName()), s.GetName())
+				names[group] = append(names[group], s.GetName())
 			}
 		}
 		known = current
 		var errs []error
 		for _, group := range slices.Sorted(maps.Keys(groups)) {
 			errs = append(errs, &finding.Error{
-				Key: group, Evidence: evidence[group], Remedy: projectRemedy(group, first[group]),
-				Text: text.List(slices.Sorted(slices.Values(groups[group])), 3),
+				Key: group, Evidence: evidence[group], Remedy: projectRemedy(group, slices.Min(names[group])),
+				Affected: slices.Sorted(slices.Values(names[group])),
+				Text:     text.List(slices.Sorted(slices.Values(groups[group])), 3),
 			})
 		}
 		return errors.Join(errs...)

@@ -89,14 +89,18 @@ func find(ctx context.Context, dir, host string) (types.AuthConfig, error) {
 	}
 	// Look up both key and host, which differ only for Docker Hub. Docker stores that login under
 	// credential.HubAddress, and other tools store it under docker.io.
-	helper := config.CredentialsStore
+	helper, setting := config.CredentialsStore, "credsStore"
 	for _, name := range []string{host, key} {
 		if own, ok := config.CredentialHelpers[name]; ok {
-			helper = own
+			helper, setting = own, "credHelpers"
 		}
 	}
 	if helper != "" {
-		return queryHelper(ctx, helper, key)
+		a, err := queryHelper(ctx, helper, key)
+		if err != nil {
+			err = fmt.Errorf("%q in %s: %w", setting, config.Filename, err)
+		}
+		return a, err
 	}
 	store := credentials.NewFileStore(config)
 	a, err := store.Get(key)

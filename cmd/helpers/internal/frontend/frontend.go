@@ -53,6 +53,7 @@ func (p Program) Run(args []string) (status int) {
 	otel.SetErrorHandler(debug.OTELErrorHandler) // Buildx traces builds for the builder's history; failures do not matter
 	handleSignals(docker, interrupt)
 	root := Root(p.Commands(docker)...)
+	guardCredentials(root, docker)
 	root.SetIn(docker.In())
 	root.SetOut(docker.Out())
 	root.SetErr(docker.Err())

@@ -180,6 +180,7 @@ nightly/install $(filter nightly/platforms/%,$(NIGHTLY)): $(TOOLS)/nfpm
 $(DEBIAN12_PARTS:%=nightly/%): guest-debian12
 nightly/platforms/debian13: guest-debian13
 nightly/platforms/arm64: guest-arm64 programs-arm64
+nightly/install: .cache/runc.deb
 nightly/platforms/windows: client-windows-amd64 .cache/wine
 
 .PHONY: $(TOOLS)/controller $(TOOLS)/testcontainers setup-terraform setup-arm64 guest-debian12 guest-debian13 guest-arm64
@@ -211,6 +212,13 @@ guest-arm64: setup-arm64
 
 $(QEMU_USER):
 	@tools/unpack-debian13 $@ qemu-user
+
+# The package is not installed here, so that the test servers start without a runc.
+.cache/runc.deb:
+	mkdir -p $@.part
+	cd $@.part && apt-get -qq -o APT::Sandbox::User=root download runc
+	mv $@.part/runc_*.deb $@
+	rmdir $@.part
 
 # Debian 12's Wine cannot run Go programs, because it has no bcryptprimitives.dll.
 .cache/wine:

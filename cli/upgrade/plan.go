@@ -69,7 +69,7 @@ func (u *upgrader) plan(ctx context.Context, n *clusterpb.Node) (step, error) {
 	switch {
 	case err != nil:
 		return s, err
-	case u.dryRun && u.install.From != "": // the release is not installed yet
+	case u.dryRun && u.installs: // the release is not installed yet
 	case p.GetInstalled() == nil:
 		return s, errors.New(p.GetInstalledError())
 	case p.GetInstalled().GetVersion() != u.version:

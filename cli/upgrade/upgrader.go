@@ -25,6 +25,8 @@ type upgrader struct {
 	version string
 	// named are the ids of the nodes to upgrade; empty for all.
 	named []string
+	// installs is true if the command installs the target version over SSH.
+	installs bool
 }
 
 func (u *upgrader) run(ctx context.Context, names []string) error {
@@ -35,8 +37,12 @@ func (u *upgrader) run(ctx context.Context, names []string) error {
 		}
 		u.named = append(u.named, id)
 	}
+	var err error
+	if u.installs, err = u.shouldInstall(ctx); err != nil {
+		return err
+	}
 	prepare := u.checkCluster
-	if u.install.From != "" {
+	if u.installs {
 		prepare = u.installRelease
 	}
 	newFormat, err := prepare(ctx)
@@ -68,7 +74,7 @@ func (u *upgrader) checkCluster(ctx context.Context) (newFormat bool, err error)
 		return false, err
 	}
 	reference := ctx
-	if u.install.From != "" && len(u.named) > 0 { // this manager may not have the release
+	if u.installs && len(u.named) > 0 { // this manager may not have the release
 		reference = call.To(ctx, u.named[0])
 	}
 	p, err := u.programs.GetProgram(reference, &upgradepb.GetProgramRequest{})

@@ -76,7 +76,7 @@ func (in Add) Run(ctx context.Context, env *command.Env) error {
 			return err
 		}
 	}
-	p.each(ctx, hosts, p.upload, p.install, p.start, checkDaemon, a.join)
+	p.each(ctx, hosts, p.provideRunc, p.upload, p.install, p.start, checkDaemon, a.join)
 	if !in.Request.GetSkipPathCheck() {
 		p.each(ctx, hosts, p.testDataPath)
 	}

@@ -56,7 +56,7 @@ func (in *Init) Run(ctx context.Context, env *command.Env) error {
 	}
 	h, i := &host{target: in.Target}, initializer{p, *in, resumable}
 	defer p.close(h)
-	p.each(ctx, []*host{h}, p.logIn, i.check, i.openFirewall, p.upload, p.install, p.start, checkDaemon)
+	p.each(ctx, []*host{h}, p.logIn, i.check, i.openFirewall, p.provideRunc, p.upload, p.install, p.start, checkDaemon)
 	if in.Restore != nil {
 		p.each(ctx, []*host{h}, i.restore, i.storeContext, i.finish)
 	} else { // after a lost response, the context identifies the cluster as this command's own

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/cli/internal/provision/release"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/programs"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -26,8 +27,11 @@ const (
 	lockTimeout = 10 * time.Minute
 )
 
-// packageLock matches the errors of dpkg and rpm for a locked database. Their exit statuses are not specific.
-var packageLock = lazyregexp.New(`locked by another process|can't create transaction lock`)
+// buildRemedy is the remedy for a client that has no programs for a host.
+const buildRemedy = `run "` + programs.BuildCommand + `" in a clone of muster, or specify a release with --from`
+
+// packageLock matches the errors of apt, dpkg and rpm for a locked database. Their exit statuses are not specific.
+var packageLock = lazyregexp.New(`Could not get lock|locked by another process|can't create transaction lock`)
 
 // resumeScript prints the size and checksum of the part of the file $1 that was uploaded before. It replaces the file
 // with a copy, because the receiver of a lost connection may still append to the original.
@@ -58,9 +62,14 @@ func (p *provisioner) planInstall(ctx context.Context, h *host, version string) 
 	case h.facts.version == version:
 		return nil
 	case p.release == nil:
-		return fmt.Errorf("muster must be installed, but %w: specify a release with --from", p.noRelease)
+		return fmt.Errorf("muster must be installed, but %w: %s", p.noRelease, buildRemedy)
+	case p.release.Version != version && p.From == "":
+		return fmt.Errorf(`the cluster runs version %s, but %s has %s: run "muster swarm upgrade --install" first, `+
+			"build the cluster's version, or specify the cluster's release with --from", version, p.release.Source, p.release.Version)
 	case p.release.Version != version:
 		return fmt.Errorf("the cluster runs version %s, but %s has %s: specify the cluster's release with --from", version, p.release.Source, p.release.Version)
+	case p.From == "" && !p.release.Has(p.release.Name(h.facts.arch(), release.Tarball)):
+		return fmt.Errorf("%s has no programs for %s: %s", p.release.Source, h.facts.arch(), buildRemedy)
 	}
 	h.format, err = h.facts.chooseFormat(func(f release.Format) bool { return p.release.Has(p.release.Name(h.facts.arch(), f)) })
 	if err != nil {
@@ -191,11 +200,15 @@ func (p *provisioner) install(ctx context.Context, h *host) error {
 	return nil
 }
 
-// runInstaller waits for a package manager that is in use, as it often is on a new server.
 func (p *provisioner) runInstaller(ctx context.Context, h *host, dir string, installer []string) error {
+	return p.runPackageManager(ctx, h, installScript, append([]string{dir}, installer...)...)
+}
+
+// runPackageManager waits for a package manager that is in use, as it often is on a new server.
+func (p *provisioner) runPackageManager(ctx context.Context, h *host, script string, args ...string) error {
 	notify := sync.OnceFunc(func() { p.printf(h, "waiting for another process to release the package manager") })
 	_, err := wait.Retry(ctx, wait.Exact(time.Second, time.Second), lockTimeout, func() (string, error) {
-		output, err := h.shell.run(ctx, installScript, append([]string{dir}, installer...)...)
+		output, err := h.shell.run(ctx, script, args...)
 		if err == nil || !packageLock().MatchString(err.Error()) {
 			return output, wait.Permanent(err)
 		}

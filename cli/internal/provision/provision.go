@@ -1,4 +1,4 @@
-// Package provision installs muster on remote hosts over SSH, for "swarm init", "node add" and "swarm upgrade --from".
+// Package provision installs muster on remote hosts over SSH, for "swarm init", "node add" and "swarm upgrade".
 // See DESIGN.md.
 package provision
 
@@ -63,7 +63,7 @@ func newProvisioner(ctx context.Context, env *command.Env, opts Options) (*provi
 		return nil, command.Misusef("--release-key requires --from")
 	}
 	if opts.From == "" {
-		p.release, p.noRelease = ownRelease(env.Version)
+		p.release, p.noRelease = ownInstallation(env.Version).Pack()
 		return p, nil
 	}
 	var err error
@@ -77,16 +77,21 @@ func newProvisioner(ctx context.Context, env *command.Env, opts Options) (*provi
 	return p, nil
 }
 
-func ownRelease(version string) (*release.Release, error) {
-	if runtime.GOOS != "linux" {
-		return nil, errors.New("this client has no programs for Linux")
+func ownInstallation(version string) release.Installation {
+	in := release.Installation{Version: version}
+	if runtime.GOOS == "linux" {
+		in.Arch = runtime.GOARCH
 	}
-	program, err := os.Executable()
-	if err != nil {
-		return nil, err
+	in.Program, _ = os.Executable() // Pack reports the missing programs
+	// Only Linux returns a path with symlinks resolved.
+	if target, err := filepath.EvalSymlinks(in.Program); err == nil {
+		in.Program = target
 	}
-	return release.Installation{Program: filepath.Clean(program), Version: version, Arch: runtime.GOARCH}.Pack()
+	return in
 }
+
+// BuiltForServers reports whether tools/build has installed this client together with programs for servers.
+func BuiltForServers(env *command.Env) bool { return ownInstallation(env.Version).HasServerDirs() }
 
 // close closes the hosts' connections and the release.
 func (p *provisioner) close(hosts ...*host) {

@@ -54,6 +54,9 @@ func (in Upgrade) Run(ctx context.Context, env *command.Env) (version string, _ 
 	if err != nil {
 		return "", err
 	}
+	if p.release == nil {
+		return "", fmt.Errorf("%w: %s", p.noRelease, buildRemedy)
+	}
 	hosts, err := p.membersAsHosts(ctx, in.Nodes)
 	defer p.close(hosts...)
 	if err != nil {
@@ -61,7 +64,7 @@ func (in Upgrade) Run(ctx context.Context, env *command.Env) (version string, _ 
 	}
 	check := func(ctx context.Context, h *host) error { return p.planInstall(ctx, h, p.release.Version) }
 	validate := func(ctx context.Context, h *host) error { return p.validate(ctx, h, in.Format) }
-	phases := [][]step{{p.logInToMember, check}, {p.upload, validate}, {p.install}}
+	phases := [][]step{{p.logInToMember, check}, {p.provideRunc, p.upload, validate}, {p.install}}
 	if in.DryRun {
 		phases = [][]step{{p.logInToMember, check, p.printPlan}}
 	}

@@ -17,49 +17,101 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/programs"
 	"github.com/muster/muster/tools/install"
 )
 
-// The contents of a tarball, apart from muster itself and the embedded files. Keep them equal to tools/release/pack.
-const (
-	libPrograms = "containerd containerd-shim-runc-v2 runc restic muster-init muster-builder muster-compose muster-container muster-kube"
-	sharedFiles = "share/doc/muster/* share/man/man1/muster*.1.gz share/bash-completion/completions/muster " +
-		"share/fish/vendor_completions.d/muster.fish share/zsh/site-functions/_muster"
-)
+// sharedFiles are the optional contents of a tarball. Keep them equal to tools/release/pack.
+const sharedFiles = "share/doc/muster/* share/man/man1/muster*.1.gz share/bash-completion/completions/muster " +
+	"share/fish/vendor_completions.d/muster.fish share/zsh/site-functions/_muster"
 
-// zstdScript is the install script of an installation's ZstdTarball. A script contains its tarball's checksum, so a
-// script for both tarballs would require packing both.
-const zstdScript = "install-zstd.sh"
+// Installation is a muster binary. It has the servers' programs in the directories that tools/build writes. Otherwise it
+// must be a node's installation, with its other programs in ../lib/muster or in the same directory.
+type Installation struct {
+	Program, Version string
+	// Arch is the binary's architecture. It is empty if the binary is not for Linux.
+	Arch string
+}
 
-// Installation is a muster binary for Linux, with its other programs in ../lib/muster or in the same directory.
-type Installation struct{ Program, Version, Arch string }
+// programSet is the programs of a node for one architecture.
+type programSet struct {
+	Installation
+	// arch is the programs' architecture. muster is the path of that binary, and lib the directory of the others.
+	arch, muster, lib string
+	// script is the name of the install script, without the extension.
+	script string
+}
 
 // Pack returns the installation as a release with tarballs and install scripts, which are created on first use. The
 // caller must close the release.
 func (in Installation) Pack() (*Release, error) {
-	lib, err := in.libDir()
+	sets, err := in.programSets()
 	if err != nil {
 		return nil, err
 	}
-	r := &Release{Version: in.Version, Source: "this host's installation", files: make(map[string]func(context.Context) (File, error))}
-	name := r.Name(in.Arch, Tarball)
-	if !programFile.MatchString(name) {
+	r := &Release{
+		Version: in.Version, Source: "this host's installation", scripts: make(map[string]string),
+		files: make(map[string]func(context.Context) (File, error)),
+	}
+	if !programFile.MatchString(r.Name(sets[0].arch, Tarball)) {
 		return nil, fmt.Errorf("this client's version, %q, is not a version number", in.Version)
 	}
 	if r.temp, err = os.MkdirTemp("", "muster-release-"); err != nil {
 		return nil, err
 	}
-	add := func(name, script string, compress compressor) {
-		r.files[name] = once(func(ctx context.Context) (File, error) {
-			return in.writeTarball(ctx, filepath.Join(r.temp, name), lib, compress)
-		})
-		r.files[script] = once(func(ctx context.Context) (File, error) { return r.writeScript(ctx, script, name) })
-	}
-	add(name, Script, compressGzip)
-	if _, err := exec.LookPath("zstd"); err == nil {
-		add(r.Name(in.Arch, ZstdTarball), zstdScript, compressZstd)
+	_, noZstd := exec.LookPath("zstd")
+	for _, set := range sets {
+		r.addTarball(set, Tarball, set.script+".sh", compressGzip)
+		if noZstd == nil {
+			r.addTarball(set, ZstdTarball, set.script+"-zstd.sh", compressZstd)
+		}
+		if !exists(set.lib, programs.Runc) {
+			r.withoutRunc = append(r.withoutRunc, set.arch)
+		}
 	}
 	return r, nil
+}
+
+// addTarball gives each tarball its own script. A script contains its tarball's checksum, so a common script would
+// require packing all tarballs.
+func (r *Release) addTarball(set programSet, format Format, script string, compress compressor) {
+	name := r.Name(set.arch, format)
+	r.scripts[name] = script
+	r.files[name] = once(func(ctx context.Context) (File, error) {
+		return set.writeTarball(ctx, filepath.Join(r.temp, name), compress)
+	})
+	r.files[script] = once(func(ctx context.Context) (File, error) { return r.writeScript(ctx, script, name) })
+}
+
+// HasServerDirs reports whether tools/build has installed programs for servers with this binary.
+func (in Installation) HasServerDirs() bool { return len(in.serverDirs()) > 0 }
+
+// serverDirs ignores the programs of another version, which remain if only the client was replaced.
+func (in Installation) serverDirs() (sets []programSet) {
+	for _, arch := range programs.Arches() {
+		dir := filepath.Join(in.prefix(), programs.ServerDir(arch))
+		version, err := os.ReadFile(filepath.Join(dir, programs.VersionFile))
+		if err == nil && strings.TrimSpace(string(version)) == in.Version {
+			sets = append(sets, programSet{in, arch, filepath.Join(dir, programs.Muster), dir, "install-" + arch})
+		}
+	}
+	return sets
+}
+
+func (in Installation) programSets() ([]programSet, error) {
+	if sets := in.serverDirs(); len(sets) > 0 {
+		return sets, nil
+	}
+	if in.Arch == "" {
+		return nil, errors.New("this client has no programs for Linux")
+	}
+	lib, err := in.libDir()
+	return []programSet{{in, in.Arch, in.Program, lib, "install"}}, err
+}
+
+func exists(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
 }
 
 // libDir returns the directory that has all the other programs. A directory with only some, such as /usr/bin, may have
@@ -67,10 +119,7 @@ func (in Installation) Pack() (*Release, error) {
 func (in Installation) libDir() (string, error) {
 	dirs := []string{filepath.Join(in.prefix(), "lib", "muster"), filepath.Dir(in.Program)}
 	for _, dir := range dirs {
-		if !slices.ContainsFunc(strings.Fields(libPrograms), func(name string) bool {
-			_, err := os.Stat(filepath.Join(dir, name))
-			return err != nil
-		}) {
+		if !slices.ContainsFunc(programs.Lib(), func(name string) bool { return !exists(dir, name) }) {
 			return dir, nil
 		}
 	}
@@ -80,15 +129,15 @@ func (in Installation) libDir() (string, error) {
 func (in Installation) prefix() string { return filepath.Dir(filepath.Dir(in.Program)) }
 
 // writeTarball writes the same bytes for the same installation, so that a later command can resume an upload.
-func (in Installation) writeTarball(ctx context.Context, to, lib string, compress compressor) (File, error) {
+func (s programSet) writeTarball(ctx context.Context, to string, compress compressor) (File, error) {
 	f, err := os.Create(to)
 	if err != nil {
 		return File{}, err
 	}
 	content, pipe := io.Pipe()
 	defer content.Close()
-	w := tarball{tar.NewWriter(pipe), "muster-" + in.Version + "-linux-" + in.Arch}
-	go func() { pipe.CloseWithError(errors.Join(in.addFiles(ctx, w, lib), w.Close())) }()
+	w := tarball{tar.NewWriter(pipe), "muster-" + s.Version + "-linux-" + s.arch}
+	go func() { pipe.CloseWithError(errors.Join(s.addFiles(ctx, w), w.Close())) }()
 	if err := errors.Join(compress(ctx, f, content), f.Close()); err != nil {
 		return File{}, fmt.Errorf("pack this host's installation: %w", err)
 	}
@@ -114,15 +163,18 @@ func compressZstd(ctx context.Context, to io.Writer, from io.Reader) error {
 	return nil
 }
 
-func (in Installation) addFiles(ctx context.Context, w tarball, lib string) error {
-	errs := []error{w.addEmbedded(), w.addFile(ctx, "bin/muster", 0o755, in.Program)}
-	for name := range strings.FieldsSeq(libPrograms) {
-		errs = append(errs, w.addFile(ctx, "lib/muster/"+name, 0o755, filepath.Join(lib, name)))
+// addFiles sets the modes itself, because files on Windows have no executable bit.
+func (s programSet) addFiles(ctx context.Context, w tarball) error {
+	errs := []error{w.addEmbedded(), w.addFile(ctx, "bin/muster", 0o755, s.muster)}
+	for _, name := range programs.Lib() {
+		if name != programs.Runc || exists(s.lib, name) {
+			errs = append(errs, w.addFile(ctx, "lib/muster/"+name, 0o755, filepath.Join(s.lib, name)))
+		}
 	}
 	for pattern := range strings.FieldsSeq(sharedFiles) {
-		names, _ := fs.Glob(os.DirFS(in.prefix()), pattern) // the patterns are valid
+		names, _ := fs.Glob(os.DirFS(s.prefix()), pattern) // the patterns are valid
 		for _, name := range names {
-			errs = append(errs, w.addFile(ctx, name, 0o644, filepath.Join(in.prefix(), name)))
+			errs = append(errs, w.addFile(ctx, name, 0o644, filepath.Join(s.prefix(), name)))
 		}
 	}
 	if ctx.Err() != nil {

@@ -3,6 +3,7 @@
 package release
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -11,6 +12,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -66,6 +68,10 @@ type Release struct {
 	signature func(context.Context) (File, error)
 	// temp is the directory of downloaded or generated files, if any.
 	temp string
+	// scripts has the install script of each tarball that does not use Script.
+	scripts map[string]string
+	// withoutRunc lists the architectures whose tarballs have no runc.
+	withoutRunc []string
 }
 
 // Open reads the list of files in a directory or below an HTTP or HTTPS URL. It starts to verify a directory's
@@ -162,15 +168,15 @@ func (r *Release) Name(arch string, format Format) string {
 
 // Names returns the files of an installation: a package, or a tarball and then its install script.
 func (r *Release) Names(arch string, format Format) []string {
-	switch name := r.Name(arch, format); {
-	case format == Deb || format == RPM:
+	name := r.Name(arch, format)
+	if format == Deb || format == RPM {
 		return []string{name}
-	case format == ZstdTarball && r.Has(zstdScript):
-		return []string{name, zstdScript}
-	default:
-		return []string{name, Script}
 	}
+	return []string{name, cmp.Or(r.scripts[name], Script)}
 }
+
+// OmitsRunc reports whether a host of this architecture needs its own runc.
+func (r *Release) OmitsRunc(arch string) bool { return slices.Contains(r.withoutRunc, arch) }
 
 // Has reports whether the release lists a file.
 func (r *Release) Has(name string) bool { return r.files[name] != nil }

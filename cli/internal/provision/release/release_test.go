@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/muster/muster/integration/needs"
+	"github.com/muster/muster/internal/programs"
 )
 
 func write(t *testing.T, path, content string) {
@@ -79,7 +80,7 @@ func TestPackedInstallationInstalls(t *testing.T) {
 	if _, err := in.Pack(); err == nil {
 		t.Error("an installation without a node's programs was packed")
 	}
-	for name := range strings.FieldsSeq(libPrograms) {
+	for _, name := range programs.Lib() {
 		write(t, prefix+"/lib/muster/"+name, name)
 	}
 	write(t, root+"/opt/m/lib/muster/.unpacked.1/runc", "left by a power loss")
@@ -114,7 +115,7 @@ func TestFailedInstallationKeepsTheInstalledPrograms(t *testing.T) {
 	needs.NativeCPU(t, "the architecture that install.sh detects")
 	prefix, root, tools := t.TempDir(), t.TempDir(), t.TempDir()
 	write(t, prefix+"/bin/muster", "new")
-	for name := range strings.FieldsSeq(libPrograms) {
+	for _, name := range programs.Lib() {
 		write(t, prefix+"/bin/"+name, "new")
 	}
 	r, err := Installation{Program: prefix + "/bin/muster", Version: "1.2.0", Arch: runtime.GOARCH}.Pack()
@@ -137,18 +138,11 @@ func TestFailedInstallationKeepsTheInstalledPrograms(t *testing.T) {
 	}
 }
 
-func TestProgramsAreThoseOfARelease(t *testing.T) {
-	pack, err := os.ReadFile("../../../../tools/release/pack")
-	if list := "{" + strings.ReplaceAll(libPrograms, " ", ",") + "}"; !strings.Contains(string(pack), list) {
-		t.Errorf("tools/release/pack does not pack %s: %v", list, err)
-	}
-}
-
 // packZstd packs an installation whose programs contain their names, and returns its zstd tarball and install script.
 func packZstd(t *testing.T) (tarball, script File, err error) {
 	t.Helper()
 	bin := t.TempDir()
-	for name := range strings.FieldsSeq("muster " + libPrograms) {
+	for _, name := range append(programs.Lib(), programs.Muster) {
 		write(t, filepath.Join(bin, name), name)
 	}
 	r, err := Installation{Program: bin + "/muster", Version: "1.2.0", Arch: runtime.GOARCH}.Pack()

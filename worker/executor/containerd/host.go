@@ -1,6 +1,7 @@
 package containerd
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"path/filepath"
@@ -30,8 +31,8 @@ type host struct {
 	cgroups string
 	// recursive is true if recursive read-only mounts are supported (Linux 5.12).
 	recursive bool
-	// files is the highest open file limit that a process can be given.
-	files uint64
+	// files is the default open file limit, and maxFiles the highest one that a process can be given.
+	files, maxFiles uint64
 	// oomFloor is the lowest oom_score_adj that can be set on this host.
 	oomFloor int
 	// nested is true if the daemon runs in a user namespace, as in an unprivileged LXC container.
@@ -46,7 +47,7 @@ func inspectHost() host {
 		nested:    userns.RunningInUserNS(),
 	}
 	if limit, err := strconv.ParseUint(strings.TrimSpace(readFile("/proc/sys/fs/nr_open")), 10, 64); err == nil {
-		h.files = min(h.files, limit)
+		h.files, h.maxFiles = min(h.files, limit), limit
 	}
 	// Raising a hard limit and lowering oom_score_adj both need this capability in the initial user namespace.
 	if !h.nested && slices.Contains(h.Caps, "CAP_SYS_RESOURCE") {
@@ -54,7 +55,7 @@ func inspectHost() host {
 	}
 	var own unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &own) == nil {
-		h.files = min(h.files, own.Max)
+		h.files, h.maxFiles = min(h.files, own.Max), min(cmp.Or(h.maxFiles, own.Max), own.Max)
 	}
 	h.oomFloor, _ = strconv.Atoi(strings.TrimSpace(readFile("/proc/self/oom_score_adj")))
 	return h

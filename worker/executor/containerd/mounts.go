@@ -92,9 +92,8 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 	source := filepath.Clean(b.GetSource())
 	_, err := os.Stat(source)
 	if errors.Is(err, fs.ErrNotExist) {
-		if !b.GetCreateSource() {
-			return "", fmt.Errorf("bind source path does not exist: %s; create it on the node, "+
-				"or set bind.create_host_path in a compose file or bind-create-src in a mount", source)
+		if err := checkMissingSource(source, b.GetCreateSource()); err != nil {
+			return "", err
 		}
 		err = os.MkdirAll(source, 0o755)
 	}
@@ -120,6 +119,19 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 		}
 	}
 	return "", fmt.Errorf("bind-propagation %s: %s, which contains %s, is not mounted as shared on this node", propagationName(b.GetPropagation()), on.Mountpoint, source)
+}
+
+// checkMissingSource returns the error for a bind source that does not exist, or nil if it may be created.
+func checkMissingSource(source string, create bool) error {
+	switch {
+	case source == "/var/run/docker.sock" || source == "/run/docker.sock": // a directory in its place would not help
+		return fmt.Errorf("bind source path does not exist: %s; the node serves Docker's API at /run/muster/docker.sock: "+
+			`mount that path instead, or set "docker-socket: %[1]s" in the daemon's configuration`, source)
+	case !create:
+		return fmt.Errorf("bind source path does not exist: %s; create it on the node, "+
+			"or set bind.create_host_path in a compose file or bind-create-src in a mount", source)
+	}
+	return nil
 }
 
 // propagationName returns the mount(8) name of a propagation mode.

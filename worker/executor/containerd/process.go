@@ -16,9 +16,10 @@ import (
 // defaultFiles is Docker's limit of open files.
 const defaultFiles = 1048576
 
-// rlimits returns the spec's ulimits, merged over the default open file limit.
-func rlimits(limits []*clusterpb.Ulimit, files uint64) []specs.POSIXRlimit {
-	out := []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Soft: files, Hard: files}}
+// rlimits returns the spec's ulimits, merged over the default open file limit. An open file limit above the host's is
+// lowered to it: the kernel would reject it, and published files often request far more than their programs use.
+func rlimits(limits []*clusterpb.Ulimit, h host) []specs.POSIXRlimit {
+	out := []specs.POSIXRlimit{{Type: "RLIMIT_NOFILE", Soft: h.files, Hard: h.files}}
 	for _, l := range limits {
 		one := specs.POSIXRlimit{
 			Type: "RLIMIT_" + strings.ToUpper(l.GetName()),
@@ -31,7 +32,20 @@ func rlimits(limits []*clusterpb.Ulimit, files uint64) []specs.POSIXRlimit {
 		}
 		out = append(out, one)
 	}
+	if files := &out[0]; h.maxFiles > 0 {
+		files.Soft, files.Hard = min(files.Soft, h.maxFiles), min(files.Hard, h.maxFiles)
+	}
 	return out
+}
+
+// warnOfLoweredLimit logs that a container gets a lower open file limit than it requests.
+func (x *Executor) warnOfLoweredLimit(id string, c *clusterpb.ContainerSpec) {
+	for _, l := range c.GetUlimits() {
+		if l.GetName() == "nofile" && x.host.maxFiles > 0 && unlimited(l.GetHard()) > x.host.maxFiles {
+			x.cfg.Log.Warn("the nofile ulimit exceeds the host's maximum, which is used instead; raise fs.nr_open and the daemon's LimitNOFILE",
+				"container", id, "requested", l.GetHard(), "maximum", x.host.maxFiles)
+		}
+	}
 }
 
 // unlimited maps -1 to the kernel's infinity.

@@ -96,7 +96,7 @@ func (r specInputs) process(s *specs.Spec) (err error) {
 	}
 	p.User = r.user
 	p.Terminal = c.GetTty()
-	p.Rlimits = rlimits(c.GetUlimits(), r.host.files)
+	p.Rlimits = rlimits(c.GetUlimits(), r.host)
 	// Always set oom_score_adj. Otherwise the process inherits the shim's value, which would protect the process from
 	// the OOM killer.
 	adj := max(int(c.GetOomScoreAdj()), r.host.oomFloor)

@@ -87,7 +87,7 @@ func TestSharedDirectoryNeverKeepsATaskPending(t *testing.T) {
 func TestSharedDirectoryMovesNoRunningTask(t *testing.T) {
 	withData(t, 1, func(o volumeOperator) {
 		const mount = "volumes: ['/srv/media:/m']"
-		o.quietly(servicesFile(mount, mount), deployBinds)
+		o.RunWithInput("m1", servicesFile(mount, mount), deployBinds, 0, "writes to the host path /srv/media")
 		before := o.Serving("s_a")[0].GetId() + o.Serving("s_b")[0].GetId()
 		const labeled = mount + ", deploy: {labels: [muster.project-binds=/m]}"
 		o.RunWithInput("m1", servicesFile(labeled, labeled), deployBinds, 0, "do not see the data that service s_a writes")
@@ -109,7 +109,12 @@ func TestSharedDirectoryExcludesOtherMounts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withData(t, 1, func(o volumeOperator) {
-				o.quietly(servicesFile(keys, keys, mediaMount+", deploy: {mode: global}"), deployBinds)
+				file := servicesFile(keys, keys, mediaMount+", deploy: {mode: global}")
+				if name == "host paths" {
+					o.RunWithInput("m1", file, deployBinds, 0, "writes to the host path /nfs/media")
+				} else {
+					o.quietly(file, deployBinds)
+				}
 				if o.Serving("s_a")[0].GetNodeId() == o.Serving("s_b")[0].GetNodeId() {
 					o.T().Error("the services run on one node")
 				}

@@ -62,6 +62,13 @@ func IsFixedDir(m *clusterpb.Mount) bool {
 	return len(dirs) > 0 && !strings.Contains(dirs[0].Source, "{{")
 }
 
+// Lists reports whether a label of a service is "true" or has the mount's target.
+func Lists(s *clusterpb.ServiceSpec, label string, m *clusterpb.Mount) bool {
+	return slices.ContainsFunc(strings.Split(s.GetLabels()[label], ","), func(entry string) bool {
+		return entry == "true" || strings.TrimSpace(entry) == spec.MountPath(m)
+	})
+}
+
 // Within reports whether a clean path is dir or below it.
 func Within(source, dir string) bool { return source == dir || strings.HasPrefix(source, dir+"/") }
 

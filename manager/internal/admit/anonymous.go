@@ -3,6 +3,7 @@ package admit
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/image/imageupdate"
@@ -63,11 +64,20 @@ func imageVolumeWarnings(_ *state.State, old, svc *clusterpb.Service) (warnings 
 	if spec.IsJob(svc.GetSpec()) {
 		return nil
 	}
-	for _, at := range newImageVolumes(old, svc) {
-		warnings = append(warnings, fmt.Sprintf("data written to the image's volume %s is lost with each update, "+
-			"reboot or move of a task: keep it with --keep-image-volumes or a mount", at))
+	added := newImageVolumes(old, svc)
+	if len(added) == 0 {
+		return nil
 	}
-	return warnings
+	return []string{fmt.Sprintf("data written to the image's %s is lost with each update, "+
+		"reboot or move of a task: keep it with --keep-image-volumes or a mount", volumesAt(added))}
+}
+
+// volumesAt names the volumes at some targets: "volume /a", or "volumes /a, /b".
+func volumesAt(targets []string) string {
+	if len(targets) == 1 {
+		return "volume " + targets[0]
+	}
+	return "volumes " + strings.Join(targets, ", ")
 }
 
 func newImageVolumes(old, svc *clusterpb.Service) []string {
@@ -78,14 +88,13 @@ func newImageVolumes(old, svc *clusterpb.Service) []string {
 // anonymousMountWarnings warns about a service's new anonymous volumes. Compose keeps their data when it
 // recreates a container, so the author of a Compose file may rely on that.
 func anonymousMountWarnings(_ *state.State, old, svc *clusterpb.Service) (warnings []string) {
-	for _, at := range anonymousMounts(svc.GetSpec()) {
-		if spec.IsJob(svc.GetSpec()) || slices.Contains(anonymousMounts(old.GetSpec()), at) {
-			continue
-		}
-		warnings = append(warnings, fmt.Sprintf("data written to the anonymous volume %s is lost with each update, "+
-			"reboot or move of a task: keep it by giving the volume a name", at))
+	known := anonymousMounts(old.GetSpec())
+	added := slices.DeleteFunc(anonymousMounts(svc.GetSpec()), func(at string) bool { return slices.Contains(known, at) })
+	if spec.IsJob(svc.GetSpec()) || len(added) == 0 {
+		return nil
 	}
-	return warnings
+	return []string{fmt.Sprintf("data written to the anonymous %s is lost with each update, "+
+		"reboot or move of a task: keep it by giving the volume a name", volumesAt(added))}
 }
 
 // anonymousMounts returns the targets of a service's writable mounts of unnamed volumes on the node's disk.

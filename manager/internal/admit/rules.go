@@ -59,6 +59,7 @@ func rules() []rule {
 		{"route-bypass", Note, docker, ofSpec(bypassWarnings)},
 		{"short-monitor", Note, docker, ofSpec(healthWarnings)},
 		{"empty-copy", Note, docker, ofService(emptyCopyWarnings)},
+		{"shared-host-path", Note, Compose, sharedHostPaths},
 		{"dependency", Note, docker, ofService(dependencyWarnings)},
 		{"ambiguous-alias", Note, docker, ofService(aliasWarnings)},
 		{"ineffective-protection", Note, docker, ofService(protectionWarnings)},

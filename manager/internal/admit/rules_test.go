@@ -224,6 +224,13 @@ var rows = []struct {
 		writers: everyWrite, want: "the update monitor period of 1s is shorter",
 	},
 	{
+		code: "shared-host-path", specs: []string{"", "--mount=type=bind,source=/srv/media,target=/m"},
+		then: []string{
+			"service create -d --name app_reader --label com.docker.stack.namespace=app --mount type=bind,source=/srv/media,target=/m,readonly nginx",
+		},
+		writers: "stack", want: "service app_web writes to the host path /srv/media, which is also mounted by app_reader",
+	},
+	{
 		code: "empty-copy", specs: []string{"", data + ",readonly --replicas=2"},
 		first:   []string{"service create -q --name db " + data + " redis"},
 		writers: forward + rollbacks + "!restart", want: "read-only replicas see an empty volume data",

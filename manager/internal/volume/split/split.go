@@ -113,11 +113,8 @@ func (s *Service) Of(t *clusterpb.Task) (all []Storage) {
 
 func (s *Service) allowsSplit(m *clusterpb.Mount) bool { return s.lists(hostdata.AllowSplitLabel, m) }
 
-// lists reports whether a label of the service is "true" or has the mount's target.
 func (s *Service) lists(label string, m *clusterpb.Mount) bool {
-	return slices.ContainsFunc(strings.Split(s.service.GetSpec().GetLabels()[label], ","), func(entry string) bool {
-		return entry == "true" || strings.TrimSpace(entry) == spec.MountPath(m)
-	})
+	return hostdata.Lists(s.service.GetSpec(), label, m)
 }
 
 // loadVolume locates a volume once, because that visits every node.

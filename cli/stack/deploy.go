@@ -17,6 +17,7 @@ import (
 // deployOptions are the flags of "deploy".
 type deployOptions struct {
 	changeOptions
+	dataOptions
 	from source
 	yes  bool
 
@@ -38,6 +39,8 @@ func newDeployCommand(env *command.Env) *cobra.Command {
 	flags.On(cmd.Flags(), &opts.from.build, "build", "", "first build the images of the services that have a build section")
 	flags.On(cmd.Flags(), &opts.yes, "yes", "y", "do not prompt for confirmation")
 	flags.On(cmd.Flags(), &opts.interruptJobs, "interrupt-jobs", "", "do not wait for a running job that the deploy replaces, or whose dependencies it replaces")
+	flags.On(cmd.Flags(), &opts.importData, "import-data", "", "copy this computer's data directories, such as ./data, into their volumes if those are new")
+	flags.On(cmd.Flags(), &opts.ignoreData, "ignore-data", "", "let new volumes start empty, even if this computer has data for them")
 	opts.addFlags(cmd)
 	return cmd
 }
@@ -49,6 +52,9 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if o.from.build && o.plan {
 		return command.Misusef("--plan makes no changes and cannot build images: omit --build")
 	}
+	if o.importData && o.ignoreData {
+		return command.Misusef("specify --import-data or --ignore-data, not both")
+	}
 	o.from.quiet = o.Quiet
 	loaded, err := o.from.load(ctx, env, args)
 	if err != nil {
@@ -57,6 +63,11 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if err := o.confirmEnvFiles(ctx, env, loaded); err != nil {
 		return err
 	}
+	imports, err := o.chooseImports(ctx, env)
+	if err != nil {
+		return err
+	}
+	o.writeVolumes(env, o.from.paths.Volumes)
 	request := &controlpb.ApplyRequest{Plan: o.plan, OnDrift: o.onDrift, Builds: loaded.Builds}
 	if err := o.from.complete(ctx, env, loaded, request); err != nil {
 		return err
@@ -65,6 +76,9 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	defer releaseImages()
 	confirmed, err := o.confirmAndBuild(holdCtx, env, loaded, request)
 	if err != nil {
+		return err
+	}
+	if err := o.fillVolumes(ctx, env, loaded, request, imports); err != nil {
 		return err
 	}
 	plan, err := o.applyAfterJobs(ctx, env, loaded, request)

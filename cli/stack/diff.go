@@ -37,6 +37,7 @@ func newDiffCommand(env *command.Env) *cobra.Command {
 				return err
 			}
 			warn(env, plan.GetWarnings())
+			dataOptions{}.writeVolumes(env, from.paths.Volumes)
 			writeNewPorts(env.Err, plan, loaded.Objects)
 			writePlan(env.Out, request.GetStack(), plan)
 			differs := slices.ContainsFunc(plan.GetObjects(), isWritten) || len(plan.GetRejectedImages()) > 0

@@ -26,6 +26,7 @@ import (
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/task/stackplan"
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -83,6 +84,8 @@ type source struct {
 	built []string
 	// keptSecrets are the secrets whose content this computer does not have.
 	keptSecrets []string
+	// paths has the decisions about the relative binds.
+	paths project.Deploy
 	// stdin is a copy of standard input, which the build must read again.
 	stdin bytes.Buffer
 }
@@ -94,7 +97,7 @@ func (s *source) addFlags(env *command.Env, cmd *cobra.Command) {
 	s.registryAuth.Add(fs)
 	flags.On(fs, &s.updateImages, "update-images", "", "run the latest version of each tag, even if it was rolled back, "+
 		"another stack's deploy built it, or image updates delay it")
-	bind := flags.Var(fs, "bind", "", `source of relative bind mounts: "config" sends the files to the nodes, "host" mounts the nodes' paths and creates missing directories`,
+	bind := flags.Var(fs, "bind", "", `source of relative bind mounts: "config" uploads configuration and stores data in volumes, "host" mounts the nodes' paths and creates missing directories`,
 		flags.OneOf([]string{"config", "host"}, map[string]bool{"config": false, "host": true}),
 		func(host bool) { s.files.BindHost, s.files.BindConfig = host, !host })
 	flags.Default(bind, "config")
@@ -137,6 +140,9 @@ func (s *source) load(ctx context.Context, env *command.Env, args []string) (*co
 	if !s.quiet {
 		line(env.Err, "Using %s", stackplan.Inputs(loaded.Inputs))
 	}
+	if s.paths.KeepsHostPaths && !s.quiet {
+		line(env.Err, "Stack %s keeps its paths on the nodes, as with --bind host; --bind config changes that", loaded.Options.Name)
+	}
 	warn(env, loaded.Warnings)
 	return loaded, nil
 }
@@ -155,7 +161,12 @@ func (s *source) translate(ctx context.Context, env *command.Env) (*compose.Stac
 		return has
 	}
 	s.files.Stdin = io.TeeReader(env.In, &s.stdin)
-	loaded, err := compose.Load(stackplan.WithKeepSecret(ctx, keep), *s.files)
+	var deployedErr error
+	s.paths.Lookup = deployedOnce(ctx, env, &deployedErr)
+	loaded, err := compose.Load(project.WithDeploy(stackplan.WithKeepSecret(ctx, keep), &s.paths), *s.files)
+	if deployedErr != nil {
+		return nil, errors.Join(deployedErr, err)
+	}
 	if lookupErr != nil {
 		return nil, errors.Join(err, lookupErr)
 	}

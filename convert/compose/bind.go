@@ -2,6 +2,7 @@ package compose
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/flags"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -17,92 +19,99 @@ import (
 	"github.com/muster/muster/proto/stack"
 )
 
-const bindRemedy = "use a named volume for data, or --bind host to mount this path from each node"
-
 // isRelativeBind reports whether a mount is a bind of a path relative to the compose file.
 func isRelativeBind(mount value) bool {
-	source := mount.Get("source").Text()
-	return mount.Get("type").Text() == "bind" && source != "" && !filepath.IsAbs(source) && source[0] != '/' && source[0] != '~'
+	return mount.Get("type").Text() == "bind" && isRelative(mount.Get("source").Text())
 }
 
-// copyBind converts a relative bind to a config tree. The copies on the nodes are read-only,
-// because writes to them would be lost. A bind that is clearly meant for data is rejected.
+func isRelative(source string) bool {
+	return source != "" && !filepath.IsAbs(source) && source[0] != '/' && source[0] != '~'
+}
+
+// copyBind converts a relative bind to a config tree. The copies on the nodes are read-only, because writes to them
+// would be lost.
 func copyBind(p *project, v value) *clusterpb.FileReference {
-	source, target, readOnly := v.Get("source").Text(), v.Get("target"), v.Get("read_only")
+	source, target := v.Get("source").Text(), v.Get("target")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
 	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
 	if !p.mayRead(v, "use a config, a named volume, or an absolute path on the nodes") {
 		return ref
 	}
+	upload, err := p.layout.Upload(layout.Path(source))
+	switch {
+	case errors.Is(err, layout.ErrMissingFile):
+		v.Errorf("the file %s does not exist: create it; for a directory, write %[1]s/", source)
+		return ref
+	case errors.Is(err, configtree.ErrTooLarge):
+		v.Errorf("%s cannot be copied to the nodes: %v; build it into the image, or list it in x-muster.data to import it into a volume once", source, err)
+		return ref
+	case err != nil:
+		v.Errorf("%s cannot be copied to the nodes: %v", source, err)
+		return ref
+	}
 	if p.trees[ref.GetName()] == nil {
-		content, err := configtree.Pack(p.Abs(source))
-		if err != nil {
-			v.Errorf("%s cannot be copied to the nodes: %v; %s", source, err, bindRemedy)
-			return ref
-		}
-		checkConfidential(p, v, source)
+		checkConfidential(p, v, source, upload.Excluded)
 		p.declarations["config "+ref.GetName()] = v
 		p.trees[ref.GetName()] = &clusterpb.DeclaredFile{
 			Spec:    &clusterpb.FileSpec{Kind: file.Config, Name: ref.GetName(), Labels: map[string]string{stack.Label: p.name}, Tree: true},
-			Content: content,
+			Content: upload.Tree,
 		}
 	}
-	switch {
-	case get(readOnly, flags.Bool):
-	case readOnly.IsSet() || strings.Contains(v.Written(), ":rw"):
-		v.Errorf("%s is declared writable, but its copies on the nodes are read-only; %s", source, bindRemedy)
-	case isPlaceholder(p.Abs(source)) || looksLikeData(p.Abs(source), ref.GetTarget()):
-		v.Errorf("%s looks like a data directory, but its copies on the nodes are read-only; add :ro, %s", source, bindRemedy)
-	default:
-		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or use a named volume if it is written to", source)
-	}
+	reportUpload(p, v, upload)
 	return ref
 }
 
-// isPlaceholder reports whether path is an empty file, or a directory with nothing but
-// hidden files such as .gitkeep.
-func isPlaceholder(path string) bool {
-	if entries, err := os.ReadDir(path); err == nil {
-		return !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !strings.HasPrefix(e.Name(), ".") })
+// reportUpload reports the ways in which a copy differs from the bind mount that the file specifies.
+func reportUpload(p *project, v value, upload layout.Upload) {
+	source, readOnly := v.Get("source").Text(), get(v.Get("read_only"), flags.Bool)
+	hidden := p.layout.Hides(layout.Path(source))
+	switch {
+	case upload.Kept:
+		v.Warnf("%s is missing or empty on this computer, so the stack keeps its deployed copy", source)
+	case upload.Missing && len(upload.Excluded) == 0:
+		v.Warnf("%s does not exist, so an empty directory is mounted", source)
+	case hidden != nil:
+		v.Warnf("%s is copied to the nodes, and hides any version in volume %s; to mount that version, list the path in x-muster.data", source, hidden.Name)
+	case readOnly:
+	case upload.Database != "":
+		v.Errorf("%s contains the database file %s, but its copies on the nodes are read-only; add :ro, or list the database's directory in x-muster.data",
+			source, upload.Database)
+	case !slices.Contains(listedPaths(p, "upload"), layout.Path(source)):
+		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or list it in x-muster.data if it is written to", source)
 	}
-	info, err := os.Stat(path)
-	return err == nil && info.Size() == 0
-}
-
-// looksLikeData reports whether target is a common data directory or path contains a database.
-func looksLikeData(path, target string) bool {
-	isDatabase := func(info fs.FileInfo) bool {
-		return slices.Contains([]string{".db", ".sqlite", ".sqlite3"}, filepath.Ext(info.Name()))
-	}
-	return target == "/data" || strings.HasPrefix(target, "/var/lib/") || findInTree(path, isDatabase) != ""
 }
 
 // checkConfidential reports confidential files in the source of a relative bind. The source is stored as a
 // config, which is not protected like a secret.
-func checkConfidential(p *project, v value, source string) {
+func checkConfidential(p *project, v value, source string, excluded []string) {
 	root := p.Abs(source)
 	for _, secret := range p.Root().Get("secrets").Entries() {
 		content, err := os.Stat(p.Abs(secret.Get("file").Text()))
 		isContent := func(info fs.FileInfo) bool { return os.SameFile(info, content) }
-		if secret.Has("file") && err == nil && findInTree(root, isContent) != "" {
+		if secret.Has("file") && err == nil && findInTree(root, excluded, isContent) != "" {
 			v.Errorf("%s contains the file of secret %s, which would be stored as a readable config; move that file elsewhere", source, secret.Key())
 		}
 	}
 	isPrivate := func(info fs.FileInfo) bool {
 		return info.Name() == ".env" || info.Name() == ".git" || info.Mode().IsRegular() && info.Mode().Perm()&0o044 == 0
 	}
-	if name := findInTree(root, isPrivate); name != "" {
+	if name := findInTree(root, excluded, isPrivate); name != "" {
 		v.Warnf("%s looks private, but any user who can inspect configs can read its copy; pass it as a secret, or move it", filepath.Join(source, name))
 	}
 }
 
-// findInTree returns the relative path of the first match in a tree, or "". The tree has already
-// been packed, so it is small and readable.
-func findInTree(root string, matches func(info fs.FileInfo) bool) (found string) {
+// findInTree returns the relative path of the first match in a tree, or "". Apart from the excluded paths, the tree has
+// already been packed, so it is small and readable.
+func findInTree(root string, excluded []string, matches func(info fs.FileInfo) bool) (found string) {
 	root, _ = filepath.EvalSymlinks(root)
 	_ = filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
-		if err == nil && found == "" && matches(info) {
-			found, err = filepath.Rel(root, path)
+		name, _ := filepath.Rel(root, path)
+		isExcluded := slices.Contains(excluded, filepath.ToSlash(name))
+		if isExcluded && info != nil && info.IsDir() {
+			return filepath.SkipDir
+		}
+		if err == nil && found == "" && !isExcluded && matches(info) {
+			found = name
 		}
 		return err
 	})

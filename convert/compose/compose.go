@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/convert/compose/keys"
 	"github.com/muster/muster/convert/compose/model"
 	"github.com/muster/muster/internal/task/stackplan"
+	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -31,7 +32,7 @@ type Options struct {
 	Environ, EnvFiles []string
 	// Profiles lists the active profiles; "*" activates all. The default is $COMPOSE_PROFILES.
 	Profiles []string
-	// BindHost mounts relative binds as host paths on the nodes instead of converting the binds to config trees.
+	// BindHost mounts relative binds as host paths on the nodes instead of converting them to volumes and config trees.
 	// With BindHost, as in docker compose, a bind in the short syntax creates its source if the source is missing.
 	BindHost bool
 	// BindConfig converts relative binds even if x-muster.bind is host.
@@ -93,13 +94,16 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 		return nil, fmt.Errorf(`%w; specify the stack's name, or set "name" in the compose file`, err)
 	}
 	p := newProject(m, o)
-	p.keepSecret = stackplan.KeepSecretOf(ctx)
+	p.keepSecret, p.deploy = stackplan.KeepSecretOf(ctx), projectvolume.DeployOf(ctx)
 	s := p.translate()
 	if err := m.Err(); err != nil {
 		return nil, err
 	}
 	s.Source = sourceOf(p, s.Objects, o)
 	s.Options, s.Inputs, s.ProjectVolumes = o, m.Inputs(), projectVolumes(p)
+	if p.bindHost {
+		s.Inputs.BindHost = new(true)
+	}
 	return s, nil
 }
 

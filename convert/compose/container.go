@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,6 +26,7 @@ func setContainer(p *project, c *clusterpb.ContainerSpec, v value) {
 	}
 	set(&c.Dir, v.Get("working_dir"), flags.Text)
 	set(&c.User, v.Get("user"), flags.Text)
+	c.User = withoutEmptyGroup(c.GetUser())
 	include(&c.Groups, v.Get("group_add"), flags.Name)
 	setOptional(&c.Init, v.Get("init"), flags.Bool)
 	set(&c.ReadOnly, v.Get("read_only"), flags.Bool)
@@ -41,6 +43,14 @@ func setContainer(p *project, c *clusterpb.ContainerSpec, v value) {
 	addFiles(p, c, v, file.Secret)
 	addFiles(p, c, v, file.Config)
 	addMounts(p, c, v)
+}
+
+// withoutEmptyGroup converts what remains of "${UID}:${GID}" if variables are unset. As in Docker, ":" is root.
+func withoutEmptyGroup(user string) string {
+	if account, ok := strings.CutSuffix(user, ":"); ok && !strings.Contains(account, ":") {
+		return cmp.Or(account, "0")
+	}
+	return user
 }
 
 func readWords(v value) []string {

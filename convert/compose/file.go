@@ -104,7 +104,7 @@ func readContent(p *project, v value, isTree bool) (content []byte, ok bool) {
 		}
 		content, err := read(p.Abs(path.Text()))
 		if isTree && err == nil {
-			checkConfidential(p, path, path.Text())
+			checkConfidential(p, path, path.Text(), nil)
 		}
 		return content, check(path, err)
 	}

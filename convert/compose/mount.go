@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/hostdata"
 	"github.com/muster/muster/internal/volume/policy"
+	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"
@@ -17,11 +19,12 @@ import (
 // addMounts adds the mounts of v to c.
 func addMounts(p *project, c *clusterpb.ContainerSpec, v value) {
 	for _, item := range v.Get("volumes").Items() {
-		if isRelativeBind(item) && !p.bindHost {
-			c.Files = append(c.Files, copyBind(p, item))
-		} else {
+		if !isRelativeBind(item) || p.bindHost {
 			c.Mounts = append(c.Mounts, readMount(p, item))
 		}
+	}
+	if !p.bindHost {
+		addRelativeBinds(p, c, v.Get("volumes").Items())
 	}
 	for _, item := range v.Get("tmpfs").Items() {
 		c.Mounts = append(c.Mounts, readTmpfs(item))
@@ -65,8 +68,8 @@ func readMount(p *project, v value) *clusterpb.Mount {
 	case "bind":
 		rejectOptions(v, "a bind", "volume", "tmpfs", "image", extension)
 		b := &clusterpb.BindMount{
-			Source:       p.nodePath(source, parse(source, flags.Name, source.Text())),
-			CreateSource: get(v.Get("bind", "create_host_path"), flags.Bool),
+			Source:       p.hostPath(source, parse(source, flags.Name, source.Text())),
+			CreateSource: get(v.Get("bind", "create_host_path"), flags.Bool) && !p.isLocalFile(source.Text()),
 		}
 		setEnum(&b.Propagation, v.Get("bind", "propagation"))
 		setEnum(&b.Recursion, v.Get("bind", "recursive"))
@@ -110,6 +113,8 @@ func readVolumeMount(p *project, v value) *clusterpb.VolumeMount {
 		// The declared volume has these settings. In the mount, a change to them would replace the tasks.
 		maps.DeleteFunc(m.GetVolume().GetLabels(), func(key, _ string) bool { return policy.IsSetting(key) })
 	}
+	// An export declares the volume of a data path by name.
+	m.CreateSubpath = projectvolume.PathOf(m.GetVolume()) != "" && m.GetSubpath() != "" && !layout.IsFileName(m.GetSubpath())
 	putPairs(&m.Volume.Labels, options.Get("labels"))
 	putPairs(&m.Volume.Options, v.Get(extension, "driver_opts"))
 	return m

@@ -7,9 +7,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/compose/model"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/task/stackplan"
+	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/stack"
@@ -34,6 +36,14 @@ type project struct {
 	needsDefault bool
 	// trees holds the configs created from relative binds, by name.
 	trees map[string]*clusterpb.DeclaredFile
+	// deploy is nil unless a command deploys the result.
+	deploy *projectvolume.Deploy
+	// layout is set if the files have relative binds, unless bindHost or isolated is set.
+	layout *layout.Layout
+	// dataVolumes holds the volumes that relative binds mount, by name.
+	dataVolumes map[string]*projectvolume.Volume
+	// hostDir replaces the project's directory in the host paths of relative binds, if it is set.
+	hostDir string
 	// literalEnv becomes [Stack.LiteralEnv].
 	literalEnv map[string]bool
 	// declarations is passed on to the [Stack].
@@ -44,6 +54,7 @@ func newProject(m *model.Model, o Options) *project {
 	return &project{
 		Model: m, name: o.Name, bindHost: o.BindHost, isolated: o.Isolated, literalEnv: make(map[string]bool), declarations: make(map[string]value),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
+		dataVolumes: make(map[string]*projectvolume.Volume),
 	}
 }
 
@@ -51,6 +62,7 @@ func (p *project) translate() *Stack {
 	objects := &clusterpb.ObjectSet{Volumes: declareVolumes(p)}
 	services, built := declareServices(p)
 	objects.Services = services
+	objects.Volumes = declareDataVolumes(p, objects.GetVolumes())
 	objects.Networks = declareNetworks(p)
 	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))
 	return &Stack{

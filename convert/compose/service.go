@@ -23,6 +23,7 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 	if len(p.workloads) == 0 && !p.checkOnly {
 		p.Root().Get("services").Errorf("there are no services to deploy: add one, or activate its profile with --profile")
 	}
+	planBinds(p)
 	byName := make(map[string]*clusterpb.ServiceSpec)
 	for _, v := range p.Workloads() {
 		declared := validated(p, v, readService, validateService)

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/muster/muster/internal/volume/lease/grant"
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -163,6 +164,9 @@ func (s *Store) acquire(ctx context.Context, taskID string, n int, m *clusterpb.
 	path, err := s.open(ctx, v, want, writable)
 	if name != "" {
 		s.changed.Notify()
+	}
+	if err == nil && project.PathOf(m.GetVolume()) != "" && !IsForeign(s, path) {
+		err = openProjectVolume(path, m)
 	}
 	if err == nil && m.GetSubpath() != "" && m.GetCreateSubpath() {
 		err = createSubpath(path, m.GetSubpath())

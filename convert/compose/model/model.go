@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/log"
 
 	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
@@ -110,6 +111,7 @@ func Load(ctx context.Context, o Options) (*Model, error) {
 	m.checkIncludes()
 	m.applySettings()
 	m.selectProfiles()
+	m.keepBindHost(project.DeployOf(ctx))
 	m.undoMountGuesses()
 	return m, nil
 }
@@ -146,6 +148,7 @@ func (m *Model) merge(ctx context.Context, variables substitutions, more ...func
 		o.SkipNormalization = true // normalization adds keys that the user has not written
 		o.SkipInterpolation = m.options.SkipInterpolation
 		o.Interpolate.Substitute = variables.substitute
+		o.Interpolate.TypeCastMapping = withOneLetterVolumes(o.Interpolate.TypeCastMapping)
 		if m.options.Isolated {
 			o.SkipInclude, o.ResourceLoaders = true, []loader.ResourceLoader{noFiles{}}
 		}

@@ -120,3 +120,17 @@ func TestDeployWithYesOnlyWarns(t *testing.T) {
 		}
 	})
 }
+
+func TestDeployOffersToImportData(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.checkout("data/rows=1", "./data:/data;"+pinnedToW2)
+		if r := o.atTerminal("n", "stack deploy"); r.Status != 1 || !strings.Contains(r.Err, "Import ./data (1B) into volume") {
+			o.T().Errorf("after a refusal: %+v", r)
+		}
+		o.expect(0, "volume ls -q", "^$")
+		if r := o.atTerminal("y", "stack deploy"); r.Status != 0 {
+			o.T().Errorf("after a confirmation: %+v", r)
+		}
+		o.expectFile("w2", volumeFor("data"), "rows", "1", 0o640)
+	})
+}

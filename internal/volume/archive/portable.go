@@ -13,12 +13,18 @@ import (
 	"path"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 )
 
 // PackPortable is like [Root.Pack], but works on any system and is meant for the user's own files. It writes hard links
 // as separate files.
-func PackPortable(w io.Writer, source, name string, follow bool) (err error) {
+func PackPortable(w io.Writer, source, name string, follow bool) error {
+	return PackPortableWithout(w, source, name, follow, nil)
+}
+
+// PackPortableWithout is like [PackPortable], but omits the excluded paths, which have slashes and are relative to source.
+func PackPortableWithout(w io.Writer, source, name string, follow bool, excluded []string) (err error) {
 	if follow {
 		if source, err = filepath.EvalSymlinks(source); err != nil {
 			return err
@@ -26,11 +32,12 @@ func PackPortable(w io.Writer, source, name string, follow bool) (err error) {
 	}
 	out := tar.NewWriter(w)
 	err = filepath.Walk(source, func(at string, info fs.FileInfo, err error) error {
-		if err != nil || info.Mode()&fs.ModeSocket != 0 {
-			return err
+		below, _ := filepath.Rel(source, at) // "at" starts with source
+		isExcluded := slices.Contains(excluded, filepath.ToSlash(below))
+		if isExcluded && info != nil && info.IsDir() {
+			return filepath.SkipDir
 		}
-		below, err := filepath.Rel(source, at)
-		if err != nil {
+		if err != nil || isExcluded || info.Mode()&fs.ModeSocket != 0 {
 			return err
 		}
 		if err := packFile(out, at, path.Join(name, filepath.ToSlash(below)), info); err != nil {

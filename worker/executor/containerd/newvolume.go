@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/worker/volumes"
 )
 
@@ -42,6 +44,21 @@ func holdsNoData(dir string) bool {
 	defer f.Close()
 	names, _ := f.Readdirnames(2)
 	return len(names) == 1 && names[0] == "lost+found"
+}
+
+// claimProjectVolumes gives a project's data directories to the first writer that is not root. Write permission is not
+// enough for a program that sets the directory's mode, such as PostgreSQL.
+func (x *Executor) claimProjectVolumes(list []resolvedMount, user specs.User) error {
+	for _, m := range list {
+		isOwnVolume := project.IsMount(m.Mount) && !m.GetReadOnly() && !volumes.IsForeign(x.cfg.Volumes, m.at)
+		if !isOwnVolume || user.UID == 0 || !project.IsUnclaimed(m.at, project.OpenMode) {
+			continue
+		}
+		if err := os.Chown(m.at, int(user.UID), int(user.GID)); err != nil {
+			return fmt.Errorf("%s: %w", m.name(), err)
+		}
+	}
+	return nil
 }
 
 // newVolume reads the label of a prepared container.

@@ -215,7 +215,11 @@ func (x *Executor) spec(ctx context.Context, r executor.Request, node template.N
 	if err != nil {
 		return nil, err
 	}
+	x.warnOfLoweredLimit(t.GetId(), pod.Main(t.GetSpec()))
 	if err := x.populateVolumes(ctx, t.GetId(), resolved); err != nil {
+		return nil, err
+	}
+	if err := x.claimProjectVolumes(resolved, user); err != nil {
 		return nil, err
 	}
 	if err := x.shareVolumes(ctx, t, resolved); err != nil {

@@ -10,6 +10,9 @@ selection:
   x-muster: {env_files: [production.env], profiles: [tools], bind: host}
   app: {image: "app:${TAG:-dev}", volumes: ["/srv:/srv"]}
   services: {backup: {image: busybox, profiles: [tools]}}
+data-paths:
+  x-muster: {data: [./conf/cache], upload: [./new]}
+  app: {volumes: ["./conf:/etc/app:ro", "./new:/new"]}
 selected-files:
   x-muster: {files: [production.yaml]}
   app: {}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/volume/hostdata"
+	"github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -32,10 +33,11 @@ func (s *Service) findPeers() []*Peer {
 	}
 	services := state.StackServices(s.state, stack.Of(own))
 	services = slices.DeleteFunc(services, func(svc *clusterpb.Service) bool { return svc.GetId() == s.service.GetId() })
+	dataVolumes := projectVolumes(append(services, s.service))
 	hasBinds := func(svc *clusterpb.Service) bool {
 		return len(For(s.state, svc).projectBinds(svc.GetSpec().GetTask())) > 0
 	}
-	if !slices.ContainsFunc(services, hasBinds) {
+	if len(dataVolumes) == 0 && !slices.ContainsFunc(services, hasBinds) {
 		return nil
 	}
 	var others []*Peer
@@ -46,7 +48,8 @@ func (s *Service) findPeers() []*Peer {
 	for i := 0; i < len(peers); i++ {
 		for _, other := range others {
 			of, shares := peers[i].sharedWith(other)
-			sharesBind = sharesBind || shares && of.Volume == ""
+			hasDataVolume := slices.ContainsFunc(other.links, func(link Storage) bool { return dataVolumes[link.Volume] })
+			sharesBind = sharesBind || shares && (of.Volume == "" || hasDataVolume)
 			if shares && !slices.Contains(peers, other) {
 				peers = append(peers, other)
 			}
@@ -56,6 +59,20 @@ func (s *Service) findPeers() []*Peer {
 		return nil
 	}
 	return peers
+}
+
+// projectVolumes returns the names of the volumes that replace directories of the project. Such a volume binds its
+// services to its node. If two of them were created on different nodes, a service that mounts both could never run.
+func projectVolumes(services []*clusterpb.Service) map[string]bool {
+	names := make(map[string]bool)
+	for _, svc := range services {
+		for _, m := range pod.Mounts(svc.GetSpec().GetTask()) {
+			if project.IsMount(m) {
+				names[m.GetVolume().GetVolume().GetName()] = true
+			}
+		}
+	}
+	return names
 }
 
 func (s *Service) asPeer() *Peer {

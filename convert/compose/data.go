@@ -1,0 +1,178 @@
+package compose
+
+import (
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/convert/compose/internal/layout"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/volume/hostdata"
+	projectvolume "github.com/muster/muster/internal/volume/project"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/template"
+)
+
+// relativeBinds returns the relative binds of a workload and of its pre_start steps.
+func relativeBinds(workload value) (binds []value) {
+	for _, container := range append(workload.Get("pre_start").Items(), workload) {
+		binds = append(binds, slices.DeleteFunc(container.Get("volumes").Items(), func(v value) bool { return !isRelativeBind(v) })...)
+	}
+	return binds
+}
+
+// listedPaths returns the paths in x-muster.data or x-muster.upload.
+func listedPaths(p *project, key string) (paths []string) {
+	for _, written := range p.Root().Get(extension, key).Texts() {
+		paths = append(paths, layout.Path(written))
+	}
+	return paths
+}
+
+// planBinds decides how the relative binds reach the nodes. It must run before the services are read.
+func planBinds(p *project) {
+	in := layout.Input{
+		Stack: p.name, Dir: p.Abs("."), Data: listedPaths(p, "data"), Upload: listedPaths(p, "upload"), Copies: make(map[string][]byte),
+	}
+	for _, workload := range p.Workloads() {
+		for _, v := range relativeBinds(workload) {
+			in.Mounts = append(in.Mounts, layout.Mount{
+				Source: v.Get("source").Text(), Target: v.Get("target").Text(), ReadOnly: get(v.Get("read_only"), flags.Bool),
+			})
+		}
+	}
+	checkListedPaths(p, in)
+	if len(in.Mounts) == 0 || p.isolated {
+		return
+	}
+	if !p.bindHost {
+		in.Deployed = p.deploy.Deployed(p.name)
+		for _, m := range in.Mounts {
+			in.Copies[layout.Path(m.Source)] = deployedCopy(in.Deployed, treeName(p.name, m.Source))
+		}
+		p.layout = layout.New(in)
+	}
+	keepHostPaths(p)
+}
+
+func deployedCopy(d projectvolume.Deployed, name string) []byte {
+	for _, f := range d.Objects.GetFiles() {
+		if f.GetSpec().GetKind() == file.Config && f.GetSpec().GetName() == name {
+			return f.GetContent()
+		}
+	}
+	return nil
+}
+
+// checkListedPaths reports the entries of x-muster.data and x-muster.upload that cannot have an effect. An entry without
+// a mount is only a warning, because its service may be in an inactive profile.
+func checkListedPaths(p *project, in layout.Input) {
+	for _, key := range []string{"data", "upload"} {
+		for _, v := range p.Root().Get(extension, key).Items() {
+			listed := layout.Path(v.Text())
+			isMounted := slices.ContainsFunc(in.Mounts, func(m layout.Mount) bool {
+				return layout.Path(m.Source) == listed || key == "data" && layout.Overlaps(layout.Path(m.Source), listed)
+			})
+			switch {
+			case !isRelative(v.Text()):
+				v.Errorf("must be a path relative to the compose file, such as ./data")
+			case key == "upload" && slices.Contains(in.Data, listed):
+				v.Errorf("%s is also listed in x-muster.data: remove one entry", v.Text())
+			case !isMounted && !p.isolated:
+				v.Warnf("has no effect, because no service mounts %s", v.Text())
+			}
+		}
+	}
+}
+
+// addRelativeBinds adds the relative binds among a container's mounts to c, as volumes and copies.
+func addRelativeBinds(p *project, c *clusterpb.ContainerSpec, mounts []value) {
+	binds := slices.DeleteFunc(slices.Clone(mounts), func(v value) bool { return !isRelativeBind(v) })
+	for _, v := range binds {
+		source := v.Get("source")
+		if p.isolated {
+			c.Files = append(c.Files, copyBind(p, v))
+			continue
+		}
+		if template.Has(source.Text()) {
+			source.Errorf("a relative path cannot be a template: use a named volume with a templated name")
+			continue
+		}
+		if at, ok := p.layout.Locate(layout.Path(source.Text())); ok {
+			rejectOptions(v, "the volume for "+source.Text(), "bind", "volume", "tmpfs", "image", extension)
+			c.Mounts = append(c.Mounts, dataMount(p, v, mountPoint(v), at))
+		} else {
+			c.Files = append(c.Files, copyBind(p, v))
+		}
+		addNested(p, c, v, mounts)
+	}
+}
+
+// addNested adds the paths below a bind's source that are stored elsewhere, so that the container sees one tree.
+func addNested(p *project, c *clusterpb.ContainerSpec, bind value, mounts []value) {
+	outer := mountPoint(bind)
+	for _, nested := range p.layout.Nested(layout.Path(bind.Get("source").Text())) {
+		target := path.Join(outer.GetTarget(), nested.Below)
+		covers := func(v value) bool {
+			other := mountPoint(v).GetTarget()
+			return len(other) > len(outer.GetTarget()) && hostdata.Within(target, other)
+		}
+		// A container that has the file at another path does not need it twice. A read-only file in its data directory
+		// would break the usual recursive chown in an entrypoint.
+		isSame := func(v value) bool { return isRelativeBind(v) && layout.Path(v.Get("source").Text()) == nested.Path }
+		at, inVolume := p.layout.Locate(nested.Path)
+		switch {
+		case slices.ContainsFunc(mounts, covers):
+		case inVolume:
+			c.Mounts = append(c.Mounts, dataMount(p, bind, &clusterpb.Mount{Target: target, ReadOnly: outer.GetReadOnly()}, at))
+		case !slices.ContainsFunc(mounts, isSame):
+			c.Files = append(c.Files, &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, nested.Path), Target: target})
+		}
+	}
+}
+
+// dataMount sets the source of m to a place in a volume. Like a bind mount, it hides the image's content.
+func dataMount(p *project, bind value, m *clusterpb.Mount, at layout.Location) *clusterpb.Mount {
+	name := at.Volume.Name
+	if p.dataVolumes[name] == nil {
+		p.dataVolumes[name] = at.Volume
+		p.declarations["volume "+name] = bind
+	}
+	m.Source = &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{
+		Volume: dataVolumeSpec(p, at.Volume), Subpath: at.Subpath, CreateSubpath: at.Subpath != "" && !at.IsFile, NoCopy: true,
+	}}
+	return m
+}
+
+func dataVolumeSpec(p *project, v *projectvolume.Volume) *clusterpb.VolumeSpec {
+	return &clusterpb.VolumeSpec{Name: v.Name, Labels: map[string]string{stack.Label: p.name, projectvolume.Label: v.Path}}
+}
+
+// declareDataVolumes adds the volumes of the data paths to those that the files declare. A declaration with the same
+// name supplies the volume's settings.
+func declareDataVolumes(p *project, volumes []*clusterpb.DeclaredVolume) []*clusterpb.DeclaredVolume {
+	byPath := func(a, b *projectvolume.Volume) int { return strings.Compare(a.Path, b.Path) }
+	for _, root := range slices.SortedFunc(maps.Values(p.dataVolumes), byPath) {
+		i := slices.IndexFunc(volumes, func(d *clusterpb.DeclaredVolume) bool { return d.GetSpec().GetName() == root.Name })
+		if i < 0 {
+			i, volumes = len(volumes), append(volumes, &clusterpb.DeclaredVolume{Spec: dataVolumeSpec(p, root)})
+		}
+		declared := volumes[i]
+		declared.Spec.Labels[projectvolume.Label] = root.Path
+		if declared.GetPolicy() == nil {
+			declared.Policy = &clusterpb.VolumePolicy{}
+		}
+		declared.Policy.Scope = max(declared.GetPolicy().GetScope(), clusterpb.VolumePolicy_SCOPE_SINGLE)
+
+		v := p.layout.Describe(root)
+		if p.deploy != nil {
+			p.deploy.Volumes = append(p.deploy.Volumes, v)
+		} else if v.Content != projectvolume.Nothing {
+			p.declarations["volume "+v.Name].Errorf(`%s has data, which only "muster stack deploy" can import; add :ro, or use a named volume`, projectvolume.Display(v.Path))
+		}
+	}
+	return volumes
+}

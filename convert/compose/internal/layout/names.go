@@ -1,0 +1,75 @@
+package layout
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+// The lists are in lower case.
+const (
+	// placeholders keep an empty directory in git, or are left by file managers.
+	placeholders = ".gitkeep .keep .gitignore .empty .placeholder .ds_store thumbs.db desktop.ini"
+	// databaseExtensions and databaseNames identify the files of databases.
+	databaseExtensions = ".db .sqlite .sqlite3 .rdb .aof"
+	databaseNames      = "pg_version ibdata1 aria_log_control wiredtiger acme.json .ha_version"
+	// sourceNames mark the top directory of source code.
+	sourceNames = ".git dockerfile package.json go.mod manage.py requirements.txt pyproject.toml composer.json gemfile cargo.toml pom.xml " +
+		"compose.yaml compose.yml docker-compose.yaml docker-compose.yml"
+	// fileExtensions and fileNames identify a file that does not exist on the client. Directories have dots too, as in
+	// conf.d, data.ms and example.com.
+	fileExtensions = ".conf .cfg .cnf .config .ini .env .toml .yaml .yml .json .hjson .xml .properties .txt .csv .sql .sh .py .js .php .rb .exs " +
+		".html .css .png .svg .ico .pem .crt .key .pub .htpasswd .template .sock .log"
+	fileNames = "caddyfile corefile dockerfile"
+	// dataWords are the names of directories in which applications store their state.
+	dataWords = "data db database storage uploads"
+)
+
+func isListed(list, word string) bool {
+	return slices.Contains(strings.Fields(list), strings.ToLower(word))
+}
+
+func isDatabaseFile(name string) bool {
+	return !isListed(placeholders, name) && (isListed(databaseExtensions, path.Ext(name)) || isListed(databaseNames, name))
+}
+
+// isDataFile reports whether the name of a mounted file shows that the container writes to it.
+func isDataFile(name string) bool { return isDatabaseFile(name) || path.Ext(name) == ".log" }
+
+// IsFileName reports whether the last element of a path is the usual name of a file.
+func IsFileName(p string) bool {
+	name := path.Base(p)
+	return name != ".config" && (isDataFile(name) || isListed(fileExtensions, path.Ext(name)) || isListed(fileNames, name))
+}
+
+// isDataTarget reports whether images store their state at a mount's target. Below /var/lib, images also read
+// configuration, as from /var/lib/grafana/dashboards.
+func isDataTarget(target string) bool {
+	return target == "/data" || path.Dir(target) == "/var/lib" || strings.HasPrefix(target, "/var/lib/") && hasDataName(target)
+}
+
+func isConfigTarget(target string) bool {
+	return strings.HasPrefix(target, "/etc/") || strings.HasPrefix(target, "/docker-entrypoint")
+}
+
+// hasDataName reports whether the last element of a path is a name such as data, pgdata, vw-data or uploads.
+func hasDataName(p string) bool {
+	name := strings.ToLower(path.Base(p))
+	words := strings.FieldsFunc(name, func(r rune) bool { return !unicode.IsLetter(r) })
+	return isListed(dataWords, name) || slices.ContainsFunc(words, func(word string) bool { return strings.HasSuffix(word, "data") })
+}
+
+// below returns the path of child relative to parent, if child is below parent. Both are clean.
+func below(child, parent string) (rest string, ok bool) {
+	rest, ok = child, parent == "." && child != "."
+	if parent != "." {
+		rest, ok = strings.CutPrefix(child, parent+"/")
+	}
+	return rest, ok && rest != ".." && !strings.HasPrefix(rest, "../")
+}
+
+func within(child, parent string) bool {
+	_, ok := below(child, parent)
+	return ok || child == parent
+}

@@ -1,0 +1,116 @@
+package layout
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/muster/muster/proto/configtree"
+	"github.com/muster/muster/proto/file"
+)
+
+// ErrMissingFile is the error of [Layout.Upload] for a path that has a file's name and does not exist.
+var ErrMissingFile = errors.New("the file does not exist")
+
+// Upload is the content of a path that is copied to the nodes.
+type Upload struct {
+	// Tree is an archive of proto/configtree.
+	Tree []byte
+	// Missing is true if the client does not have the path, and Kept if Tree is the stack's earlier upload.
+	Missing, Kept bool
+	// Database is the relative path of a database's file in the tree, if there is one.
+	Database string
+	// Excluded are the relative paths that Tree omits, because they are volumes.
+	Excluded []string
+}
+
+// Upload packs a path for which [Layout.Locate] returns false.
+func (l *Layout) Upload(p string) (u Upload, err error) {
+	u.Excluded = l.rootsBelow(p)
+	found := inspect(l.abs(p), u.Excluded)
+	u.Missing = found.missing
+	if !slices.Contains(l.in.Upload, p) {
+		u.Database = found.database
+	}
+	// An empty copy would let the next deploy turn the path into a volume.
+	isPlaceholder := !found.hasFiles && !found.isFile && l.isWritten(p) && !slices.Contains(l.in.Upload, p)
+	switch {
+	case l.hasCopy(p) && (found.missing || isPlaceholder):
+		u.Tree, u.Kept = l.in.Copies[p], true
+	case found.missing && l.isFile(p):
+		err = ErrMissingFile
+	case found.missing:
+		u.Tree, err = configtree.Encode([]configtree.Entry{directory(".")})
+	case len(u.Excluded) == 0:
+		u.Tree, err = configtree.Pack(l.abs(p))
+	default:
+		u.Tree, err = packWithout(l.abs(p), u.Excluded)
+	}
+	return u, err
+}
+
+func directory(name string) configtree.Entry {
+	return configtree.Entry{Path: name, Type: fs.ModeDir, Executable: true}
+}
+
+// hasContent reports whether a tree is a file, or a directory with more than placeholders.
+func hasContent(tree []byte) bool {
+	entries, _ := configtree.Parse(tree) // fails if there is no tree
+	return slices.ContainsFunc(entries, func(e configtree.Entry) bool {
+		return !e.Type.IsDir() && !isListed(placeholders, path.Base(e.Path))
+	})
+}
+
+// packWithout is like [configtree.Pack] for a directory, but does not read the excluded paths.
+func packWithout(root string, excluded []string) ([]byte, error) {
+	var entries []configtree.Entry
+	size := 0
+	err := fs.WalkDir(os.DirFS(root), ".", func(name string, d fs.DirEntry, err error) error {
+		isExcluded := slices.Contains(excluded, name)
+		switch {
+		case err != nil:
+			return err
+		case isExcluded && d.IsDir():
+			return fs.SkipDir
+		case isExcluded:
+			return nil
+		}
+		e, err := readEntry(filepath.Join(root, filepath.FromSlash(name)), d)
+		e.Path = name
+		entries = append(entries, e)
+		if size += len(e.Content); size > file.MaxSize(file.Config) {
+			return configtree.ErrTooLarge
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	tree, err := configtree.Encode(entries)
+	if len(tree) > file.MaxSize(file.Config) {
+		return nil, configtree.ErrTooLarge
+	}
+	return tree, err
+}
+
+func readEntry(abs string, d fs.DirEntry) (configtree.Entry, error) {
+	if d.IsDir() {
+		return directory(""), nil
+	}
+	if d.Type() == fs.ModeSymlink {
+		target, err := os.Readlink(abs)
+		return configtree.Entry{Type: fs.ModeSymlink, Content: []byte(filepath.ToSlash(target))}, err
+	}
+	tree, err := configtree.Pack(abs)
+	if err != nil {
+		return configtree.Entry{}, err
+	}
+	entries, err := configtree.Parse(tree)
+	if err != nil {
+		return configtree.Entry{}, err
+	}
+	return entries[0], nil
+}

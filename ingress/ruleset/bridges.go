@@ -130,7 +130,10 @@ func forwardBridges(f family, bridges []Bridge) []Rule {
 				rule(f.nft, "drop ingress to internal network", oif(b.Device), counter(), drop))
 		}
 	}
-	return slices.Concat([]Rule{rule(f.nft, "accept established", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept)}, within, internal, []Rule{
+	return slices.Concat([]Rule{
+		clampToRoute(f, slices.Concat(fromBridges(), ifgroup(expr.MetaKeyOIFGROUP, expr.CmpOpNeq, BridgeGroup))),
+		rule(f.nft, "accept established", ctAny(expr.CtKeySTATE, ctEstablished|ctRelated), accept),
+	}, within, internal, []Rule{
 		// An out-of-window segment is not translated, so its receiver would reset the connection; see dropInvalid.
 		rule(f.nft, "drop invalid TCP", ctAny(expr.CtKeySTATE, ctInvalid), fromBridges(), l4proto(unix.IPPROTO_TCP), counter(), drop),
 		rule(f.nft, "accept DNAT", ctAny(expr.CtKeySTATUS, ctDNAT), accept),

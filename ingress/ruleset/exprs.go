@@ -85,11 +85,14 @@ func toTransport(proto byte, port uint16) []expr.Any {
 }
 
 // tcpWithout matches TCP segments that have none of the flags set.
-func tcpWithout(flags byte) []expr.Any {
+func tcpWithout(flags byte) []expr.Any { return tcpFlags(flags, 0) }
+
+// tcpFlags matches the TCP segments that have exactly the flags in set, among the flags in mask.
+func tcpFlags(mask, set byte) []expr.Any {
 	return append(l4proto(unix.IPPROTO_TCP),
 		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Offset: 13, Len: 1},
-		&expr.Bitwise{SourceRegister: reg(0), DestRegister: reg(0), Len: 1, Mask: []byte{flags}, Xor: []byte{0}},
-		match(expr.CmpOpEq, []byte{0}))
+		&expr.Bitwise{SourceRegister: reg(0), DestRegister: reg(0), Len: 1, Mask: []byte{mask}, Xor: []byte{0}},
+		match(expr.CmpOpEq, []byte{set}))
 }
 
 // and applies a bitwise AND with mask to the first register.

@@ -15,7 +15,7 @@ import (
 func forward(f family, n Names) []Rule {
 	accept, drop := verdict(expr.VerdictAccept), verdict(expr.VerdictDrop)
 	outside := slices.Concat(iifNot(n.Tasks), n.notFromNodes())
-	return slices.Concat(clampMSS(f, n), []Rule{
+	return slices.Concat(clampMSS(f, n), clampOutbound(f, n), []Rule{
 		// Drop VXLAN frames from tasks. Such a frame would leave with the node's address, which other nodes trust.
 		rule(f.nft, "drop VXLAN from tasks", toPort(n.VXLANPort), iif(n.Tasks), counter(), drop),
 		dropMarkedPlainText(f, n),

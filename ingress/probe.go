@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -136,13 +137,15 @@ func withNodes(w *Want, nodeIDs []string) *Want {
 }
 
 // Obstructed reports the third-party rules that drop the packets this node forwards, or returns
-// nil. It sends test packets only if such rules exist and have changed since the last probe.
+// nil. It sends test packets only if such rules exist and have changed since the last probe. It also reports the
+// rules that close the port of a route.
 func (p *Plane) Obstructed(context.Context) error {
 	w := p.want.Load()
 	if w == nil {
 		return nil
 	}
-	return p.prober(w).Firewall()
+	prober := p.prober(w)
+	return errors.Join(prober.Firewall(), prober.RoutePorts())
 }
 
 // Bridge is a bridge network with external access, and one of its containers.

@@ -34,6 +34,8 @@ type desiredState struct {
 	// virtual holds the services that have VIPs, in the data plane's format.
 	virtual sharded.Map[ingress.Service]
 	hosts   sharded.Map[*dispatchpb.MeshHost] // by name
+	// routeCounts summarizes hosts.
+	routeCounts routeCounts
 	// routed holds the ports on which local tasks serve routes, by task ID. A port stays listed for the task's
 	// lifetime, because other nodes receive the removal of a route at different times.
 	routed map[string][]ingress.Listener
@@ -104,6 +106,7 @@ func (h *desiredState) apply(a *dispatchpb.Assignments) (next *desiredState, gon
 	default:
 		next.tasks, next.peers, next.ports = maps.Clone(h.tasks), maps.Clone(h.peers), maps.Clone(h.ports)
 		next.services, next.virtual, next.balancers, next.hosts = h.services, h.virtual, h.balancers, h.hosts
+		next.routeCounts = h.routeCounts
 	}
 	if a.GetFull() {
 		clear(next.tasks)

@@ -33,7 +33,12 @@ func (h *desiredState) applyHosts(earlier *desiredState, changed []*dispatchpb.M
 	for _, host := range changed {
 		put[host.GetName()] = host
 	}
+	before := h.hosts
 	h.hosts = h.hosts.With(put, gone...)
+	for _, name := range h.hosts.Since(before) {
+		h.routeCounts.add(before.Get(name), -1)
+		h.routeCounts.add(h.hosts.Get(name), 1)
+	}
 
 	h.routed = make(map[string][]ingress.Listener)
 	byService, added := make(map[string][]string), false
@@ -142,4 +147,20 @@ func isAlone(h *desiredState, t *clusterpb.Task) bool {
 	return !slices.ContainsFunc(t.GetPorts(), func(p *clusterpb.Port) bool {
 		return port.IsMeshed(p) && slices.ContainsFunc(h.ports[port.Of(p)].GetEndpoints(), isOther)
 	})
+}
+
+// routeCounts are the numbers of routes without and with TLS.
+type routeCounts struct{ plain, secure int }
+
+// add adds n for each route of a host, which may be nil.
+func (c *routeCounts) add(host *dispatchpb.MeshHost, n int) {
+	for _, r := range host.GetRoutes() {
+		switch {
+		case r.GetBarrier():
+		case r.GetRoute().GetTls() == clusterpb.Route_TLS_OFF:
+			c.plain += n
+		default:
+			c.secure += n
+		}
+	}
 }

@@ -56,3 +56,25 @@ func TestRoutedPorts(t *testing.T) {
 		t.Errorf("%d hosts remain, and the excluded tasks are %v", h.hosts.Len(), got)
 	}
 }
+
+func TestRoutesAreCountedByScheme(t *testing.T) {
+	host := func(name string, tls clusterpb.Route_Tls) []*dispatchpb.MeshHost {
+		return []*dispatchpb.MeshHost{{Name: name, Routes: []*dispatchpb.MeshRoute{{Barrier: true}, {Route: &clusterpb.Route{Tls: tls}}}}}
+	}
+	h := restoreDesired("n1", &state.Saved{})
+	for i, step := range []struct {
+		delta *dispatchpb.Assignments
+		want  routeCounts
+	}{
+		{&dispatchpb.Assignments{Full: true, Hosts: host("a.test", clusterpb.Route_TLS_OFF)}, routeCounts{plain: 1}},
+		{&dispatchpb.Assignments{Hosts: host("b.test", clusterpb.Route_TLS_UNSPECIFIED)}, routeCounts{plain: 1, secure: 1}},
+		{&dispatchpb.Assignments{Hosts: host("a.test", clusterpb.Route_TLS_INTERNAL)}, routeCounts{secure: 2}},
+		{&dispatchpb.Assignments{GoneHosts: []string{"b.test"}}, routeCounts{secure: 1}},
+		{&dispatchpb.Assignments{Full: true}, routeCounts{}},
+	} {
+		var err error
+		if h, _, err = h.apply(step.delta); err != nil || h.routeCounts != step.want {
+			t.Fatalf("step %d: got %+v, want %+v: %v", i, h.routeCounts, step.want, err)
+		}
+	}
+}

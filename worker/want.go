@@ -29,6 +29,8 @@ func wantOf(h *desiredState, tasks map[string]task.Snapshot, nodeID, dataAddr st
 		Index: h.index,
 		Proxy: h.hosts.Len() > 0,
 
+		HTTPRoutes:    h.routeCounts.plain > 0,
+		HTTPSRoutes:   h.routeCounts.secure > 0,
 		DenyEgress:    h.settings.GetDenyEgress(),
 		EncryptedPort: port.Wireguard,
 		PodNetwork:    h.podNetwork(),

@@ -24,7 +24,7 @@ func (d Dropper) String() string {
 }
 
 // Droppers lists the third-party chains at the hook that drop or reject packets by default, in the kernel's order. The
-// default comes from a chain's policy or its last rule. An accept in our tables does not override these chains.
+// default comes from a chain's policy or from an unconditional rule. An accept in our tables does not override these chains.
 // Droppers operates in the network namespace of the calling thread.
 func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 	c, err := open()
@@ -45,7 +45,7 @@ func Droppers(hook *nftables.ChainHook) ([]Dropper, error) {
 		if !drops {
 			// Skip a chain if the library cannot read its rules.
 			rules, err := c.GetRules(chain.Table, chain)
-			drops = err == nil && len(rules) > 0 && dropsAll(rules[len(rules)-1].Exprs)
+			drops = err == nil && slices.ContainsFunc(rules, func(r *nftables.Rule) bool { return dropsAll(r.Exprs) })
 		}
 		if drops {
 			found = append(found, Dropper{chain.Table.Family, chain.Table.Name, chain.Name})
@@ -59,9 +59,11 @@ func isOurTable(t *nftables.Table) bool { return t.Name == Mesh || t.Name == Zon
 // dropsAll reports whether a rule drops or rejects every packet that reaches it.
 func dropsAll(exprs []expr.Any) bool {
 	exprs = slices.DeleteFunc(slices.Clone(exprs), func(e expr.Any) bool {
-		switch e.(type) {
+		switch e := e.(type) {
 		case *expr.Counter, *expr.Log:
 			return true
+		case *expr.Match:
+			return e.Name == "comment"
 		}
 		return false
 	})
@@ -71,6 +73,8 @@ func dropsAll(exprs []expr.Any) bool {
 	switch e := exprs[0].(type) {
 	case *expr.Reject:
 		return true
+	case *expr.Target: // iptables-nft
+		return e.Name == "REJECT"
 	case *expr.Verdict:
 		return e.Kind == expr.VerdictDrop
 	}

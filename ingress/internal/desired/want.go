@@ -46,6 +46,8 @@ type Want struct {
 	Leaderless bool
 	// Proxy is true if the HTTP proxy runs on this node. Tasks may then connect to the node's ports 80 and 443.
 	Proxy bool
+	// HTTPRoutes is true if the proxy has a route without TLS, and HTTPSRoutes if it has a route with TLS.
+	HTTPRoutes, HTTPSRoutes bool
 	// DenyEgress blocks the containers in bridge networks from other hosts. Network.Internal does so for tasks.
 	DenyEgress bool
 	// PodNetwork is the ID of the network of Kubernetes pods, if there is one.

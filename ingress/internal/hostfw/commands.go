@@ -30,24 +30,26 @@ func (c Chain) AllowDevices(devices []string) string {
 		}
 		names = append(names, quote(d))
 	}
-	// In each rule, %s is a placeholder for the direction.
-	rule, in, out, then := c.insert()+" -%s $d -j ACCEPT", "i", "o", transient
-	switch manager {
-	case Firewalld:
-		return fmt.Sprintf("for d in %s %s; do firewall-cmd --permanent --zone=trusted --add-interface=$d; done; firewall-cmd --reload",
-			strings.Join(names, " "), wireguard.Device)
-	case UFW:
-		rule, in, out, then = "ufw route allow %s on $d", "in", "out", ""
-	case Nft:
-		rule = c.insert() + ` %sifname "\"$d\"" accept`
-	case Docker, Iptables:
-	}
-	body := strings.Replace(rule, "%s", in, 1)
 	// Match the output device only in a forward chain, because that device is unknown before routing.
+	directions := []string{"in"}
 	if c.Hook == Forward {
-		body += "; " + strings.Replace(rule, "%s", out, 1)
+		directions = append(directions, "out")
 	}
-	return fmt.Sprintf("for d in %s; do %s; done%s", strings.Join(names, " "), body, then)
+	var rules []string
+	for _, direction := range directions {
+		switch manager {
+		case Firewalld:
+			return fmt.Sprintf("for d in %s %s; do firewall-cmd --permanent --zone=trusted --add-interface=$d; done; firewall-cmd --reload",
+				strings.Join(names, " "), wireguard.Device)
+		case UFW:
+			rules = append(rules, "ufw route allow "+direction+" on $d")
+		case Nft:
+			rules = append(rules, fmt.Sprintf(`%s %cifname "\"$d\"" accept`, c.insert(), direction[0]))
+		case Docker, Iptables:
+			rules = append(rules, c.accept(fmt.Sprintf("-%c $d", direction[0])))
+		}
+	}
+	return fmt.Sprintf("for d in %s; do %s; done%s", strings.Join(names, " "), strings.Join(rules, "; "), c.remark())
 }
 
 // AllowPort returns a shell command line that makes the chain accept traffic from a prefix to a port of the host.
@@ -64,10 +66,42 @@ func (c Chain) AllowPort(from netip.Prefix, protocol string, port uint16) string
 		return fmt.Sprintf("firewall-cmd --permanent --add-rich-rule='rule family=%s source address=%s port port=%d protocol=%s accept' && firewall-cmd --reload",
 			family, from, port, protocol)
 	case Nft:
-		return fmt.Sprintf("%s %s saddr %s %s dport %d accept%s", c.insert(), header, from, protocol, port, transient)
+		return fmt.Sprintf("%s %s saddr %s %s dport %d accept%s", c.insert(), header, from, protocol, port, c.remark())
 	case Docker, Iptables:
 	}
-	return fmt.Sprintf("%s -s %s -p %s --dport %d -j ACCEPT%s", c.insert(), from, protocol, port, transient)
+	return c.accept(fmt.Sprintf("-s %s -p %s --dport %d", from, protocol, port)) + c.remark()
+}
+
+// AllowClients returns a shell command line that makes the chain accept all connections to a TCP port of the host.
+func (c Chain) AllowClients(port uint16) string {
+	switch c.Manager {
+	case UFW:
+		return fmt.Sprintf("ufw allow %d/tcp", port)
+	case Firewalld:
+		return fmt.Sprintf("firewall-cmd --permanent --add-port=%d/tcp && firewall-cmd --reload", port)
+	case Nft:
+		return fmt.Sprintf("%s tcp dport %d accept%s", c.insert(), port, c.remark())
+	case Docker, Iptables:
+	}
+	return c.accept(fmt.Sprintf("-p tcp --dport %d", port)) + c.remark()
+}
+
+// accept returns the commands that add an iptables rule, also to the saved rules. They edit that file, because saving
+// the running rules would include those of Docker and muster.
+func (c Chain) accept(match string) string {
+	command := c.insert() + " " + match + " -j ACCEPT"
+	if c.savedIn == "" {
+		return command
+	}
+	return fmt.Sprintf(`%s && sed -i --follow-symlinks "/^[*]filter/,/^COMMIT/s|^COMMIT|-I %s %s -j ACCEPT\n&|" %s`, command, c.Name, match, quote(c.savedIn))
+}
+
+// remark returns the comment that ends a command line for the chain, if any.
+func (c Chain) remark() string {
+	if c.savedIn != "" || c.Manager == UFW {
+		return ""
+	}
+	return transient
 }
 
 // insert returns the start of a command that inserts a rule at the top of the chain.

@@ -1,8 +1,11 @@
 package hostfw
 
 import (
+	"errors"
 	"net/netip"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -41,5 +44,25 @@ func TestDeviceNamesAreQuoted(t *testing.T) {
 	const want = `for d in mt+ '$(a)'\''b'; do`
 	if got := (Chain{Hook: Forward, Manager: UFW}).AllowDevices([]string{"mt+", "$(a)'b"}); !strings.HasPrefix(got, want) {
 		t.Errorf("got %s, want the prefix %s", got, want)
+	}
+}
+
+// TestCommandsEditTheSavedRules runs the commands with a stand-in for iptables, which prints its arguments.
+func TestCommandsEditTheSavedRules(t *testing.T) {
+	const head, tail = "*nat\nCOMMIT\n*filter\n-A INPUT -j REJECT\n", "COMMIT\n*raw\nCOMMIT\n"
+	dir := t.TempDir()
+	input := Chain{Manager: Iptables, Table: "filter", Name: "INPUT", Hook: Input, savedIn: filepath.Join(dir, "rules.v4")}
+	forward := input
+	forward.Name, forward.Hook = "FORWARD", Forward
+	if err := errors.Join(os.WriteFile(input.savedIn, []byte(head+tail), 0o600), os.Symlink("/bin/echo", filepath.Join(dir, "iptables-nft"))); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
+	commands := []string{input.AllowClients(80), input.AllowPort(netip.MustParsePrefix("192.0.2.1/32"), "udp", 4789), forward.AllowDevices([]string{"mt+"})}
+	const want = "-I INPUT -p tcp --dport 80 -j ACCEPT\n-I INPUT -s 192.0.2.1/32 -p udp --dport 4789 -j ACCEPT\n" +
+		"-I FORWARD -i mt+ -j ACCEPT\n-I FORWARD -o mt+ -j ACCEPT\n"
+	running, err := exec.Command("sh", "-c", strings.Join(commands, " && ")).CombinedOutput()
+	if saved, _ := os.ReadFile(input.savedIn); err != nil || string(running) != want || string(saved) != head+want+tail {
+		t.Errorf("%v\nrunning:\n%s\nsaved:\n%s", err, running, saved)
 	}
 }

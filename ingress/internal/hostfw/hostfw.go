@@ -42,8 +42,12 @@ type Chain struct {
 	Hook     Hook
 	Priority int32
 	// Drops is set if the chain drops the packets that no rule accepts.
-	Drops   bool
-	Manager Manager
+	Drops bool
+	// dropPolicy is set if the chain's policy does that, rather than a rule.
+	dropPolicy bool
+	Manager    Manager
+	// savedIn is the file from which the host restores the chain at boot, if it is a known file of iptables.
+	savedIn string
 	// hasDocker is set for the FORWARD chain of a table with Docker's chains, whichever program manages it.
 	hasDocker bool
 	// IsNAT is set for a chain that translates addresses. It can divert packets, but is not suspected of dropping them.

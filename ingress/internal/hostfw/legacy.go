@@ -34,16 +34,23 @@ type legacyFamily struct {
 	domain, level int
 	// target, next and counters are the positions of target_offset, next_offset and counters in an entry.
 	target, next, counters int
+	// addrLen is the size of an address. flags is the position of an entry's flags, which its inversions follow.
+	addrLen, flags         int
+	gotoFlag, fragmentFlag byte
+}
+
+func legacyFamilies() []legacyFamily {
+	return []legacyFamily{
+		{nftables.TableFamilyIPv4, "ip_tables_names", unix.AF_INET, unix.IPPROTO_IP, 88, 90, 96, 4, 82, 0x02, 0x01},
+		{nftables.TableFamilyIPv6, "ip6_tables_names", unix.AF_INET6, unix.IPPROTO_IPV6, 140, 142, 152, 16, 131, 0x04, 0},
+	}
 }
 
 // readLegacy returns the chains of iptables-legacy, and writes the rules of their tables to digest. It reads only
 // loaded tables, because requesting any other table would make the kernel load that table.
 func readLegacy(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 	priorities := map[string]int32{"raw": -300, "mangle": -150, "nat": -100, "filter": 0, "security": 50}
-	for _, f := range []legacyFamily{
-		{nftables.TableFamilyIPv4, "ip_tables_names", unix.AF_INET, unix.IPPROTO_IP, 88, 90, 96},
-		{nftables.TableFamilyIPv6, "ip6_tables_names", unix.AF_INET6, unix.IPPROTO_IPV6, 140, 142, 152},
-	} {
+	for _, f := range legacyFamilies() {
 		loaded, _ := os.ReadFile("/proc/thread-self/net/" + f.names) // missing if the module is not loaded
 		for table := range strings.FieldsSeq(string(loaded)) {
 			priority, filters := priorities[table]
@@ -73,8 +80,9 @@ func (f legacyFamily) chains(c Chain, hooks []Hook, info, entries []byte) (found
 		}
 		// The policy is the chain's last entry.
 		first, policy := word(info, infoHookEntry+4*hook), word(info, infoUnderflow+4*hook)
-		target := policy + int(binary.NativeEndian.Uint16(entries[policy+f.target:]))
-		c.Hook, c.Name, c.Drops = Hook(hook), name, word(entries, target+targetVerdict) == verdictDrop
+		t := legacyTable{f, entries}
+		c.Hook, c.Name = Hook(hook), name
+		c.Drops, c.dropPolicy = t.dropsAll(first, policy), t.dropsAll(policy, policy)
 		c.identify(func(chain string) bool { return bytes.Contains(entries, []byte("\x00"+chain+"\x00")) })
 		if c.Drops || first != policy {
 			found = append(found, c)

@@ -35,10 +35,11 @@ func readNftables(hooks []Hook, digest io.Writer) (found []Chain, err error) {
 		}
 		c := Chain{Family: nc.Table.Family, Table: nc.Table.Name, Name: nc.Name, Hook: Hook(*nc.Hooknum), Priority: int32(*nc.Priority)}
 		c.IsNAT = nc.Type == nftables.ChainTypeNAT
+		c.dropPolicy = nc.Policy != nil && *nc.Policy == nftables.ChainPolicyDrop
 		c.identify(func(name string) bool {
 			return slices.ContainsFunc(all, func(other *nftables.Chain) bool { return *other.Table == *nc.Table && other.Name == name })
 		})
-		if rules[*nc.Table][nc.Name] > 0 || nc.Policy != nil && *nc.Policy == nftables.ChainPolicyDrop {
+		if rules[*nc.Table][nc.Name] > 0 || c.dropPolicy {
 			found = append(found, c)
 		}
 	}

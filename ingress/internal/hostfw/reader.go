@@ -40,6 +40,9 @@ func (r *Reader) Read(hooks ...Hook) (rules Ruleset, err error) {
 	modern, err := r.current(hooks)
 	legacy, legacyErr := readLegacy(hooks, digest)
 	rules.Chains = slices.Concat(modern.chains, legacy)
+	for i, c := range rules.Chains {
+		rules.Chains[i].savedIn = c.findSavedRules()
+	}
 	fmt.Fprintf(digest, "%x %#v", modern.digest, rules.Chains)
 	digest.Sum(rules.Digest[:0])
 	return rules, errors.Join(err, legacyErr)

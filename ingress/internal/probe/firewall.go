@@ -33,6 +33,8 @@ type Forwarding struct {
 	retryAt time.Time
 	delay   time.Duration
 	closed  closedPorts
+
+	routePorts routePorts
 }
 
 // Forget discards the last result, so that the next check sends packets.

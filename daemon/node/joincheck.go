@@ -203,10 +203,30 @@ func (j *joiner) tunnelError(found []ingress.Finding, err error) error {
 	return pathError("no traffic passes between this node and the managers: "+strings.Join(causes, "; "), commands)
 }
 
-// pathError returns the error for a failed path test. commands open this host's firewall.
+// pathError returns the error for a failed path test. commands open this host's firewall. They come last, so that the
+// user can copy the rest of the line.
 func pathError(text string, commands []string) error {
+	text += `; to join anyway, use "muster swarm join --skip-path-check"`
 	if len(commands) > 0 {
-		text += "; to open this host's firewall, run: " + strings.Join(commands, " && ")
+		text += "; to open this host's firewall, run: " + joinCommands(commands)
 	}
-	return errdefs.ErrFailedPrecondition.WithMessage(text + `; to join anyway, use "muster swarm join --skip-path-check"`)
+	return errdefs.ErrFailedPrecondition.WithMessage(text)
+}
+
+// joinCommands joins shell command lines into one, without duplicates. It moves a comment to the end, because the
+// shell ignores everything after it.
+func joinCommands(commands []string) string {
+	const commentStart = "  # "
+	var distinct []string
+	remark := ""
+	for _, line := range commands {
+		command, comment, hasComment := strings.Cut(line, commentStart)
+		if hasComment {
+			remark = commentStart + comment
+		}
+		if !slices.Contains(distinct, command) {
+			distinct = append(distinct, command)
+		}
+	}
+	return strings.Join(distinct, " && ") + remark
 }

@@ -20,14 +20,14 @@ const Default = "muster-default"
 
 // kernel is the AppArmor interface of a host.
 type kernel struct {
-	// sys is the mount point of sysfs.
-	sys string
+	// sys and proc are the mount points of sysfs and procfs.
+	sys, proc string
 	// canLoad is false if the host has no apparmor_parser or is itself a container.
 	canLoad func() bool
 	load    func(context.Context) error
 }
 
-func hostKernel() kernel { return kernel{"/sys", host.HostSupports, load} }
+func hostKernel() kernel { return kernel{"/sys", "/proc", host.HostSupports, load} }
 
 // LoadDefault loads the default profile and returns its name, or "" if containers cannot use it. It replaces the
 // profile of an earlier version, also for running containers. If only that fails, it returns the name and an error.
@@ -80,8 +80,9 @@ func (k kernel) isLoaded(name string) (bool, error) {
 }
 
 // stackedPeer matches every label that includes the default profile. With
-// kernel.apparmor_restrict_unprivileged_unconfined, the process of an exec gets the profile stacked on "unconfined".
-// That part becomes the host's profile for each path that the process executes, as in "busybox//&muster-default".
+// kernel.apparmor_restrict_unprivileged_unconfined, the process of an exec gets the profile stacked on "unconfined"
+// if its container was started without [RuncWrapper]. That part becomes the host's profile for each path that the
+// process executes, as in "busybox//&muster-default".
 const stackedPeer = `peer="{**//&,}` + Default + `{//&**,}"`
 
 // load loads the default profile, or replaces it.
@@ -91,8 +92,13 @@ func load(ctx context.Context) error {
 		return fmt.Errorf("generate the AppArmor profile: %w", err)
 	}
 	unclosed := strings.TrimSuffix(strings.TrimSpace(profile), "}")
+	return parse(ctx, unclosed+"  signal "+stackedPeer+",\n  ptrace "+stackedPeer+",\n  signal (receive) peer="+runcProfile+",\n}\n")
+}
+
+// parse loads a profile into the kernel.
+func parse(ctx context.Context, profile string) error {
 	parser := exec.CommandContext(ctx, "apparmor_parser", "--replace", "--skip-cache")
-	parser.Stdin = strings.NewReader(unclosed + "  signal " + stackedPeer + ",\n  ptrace " + stackedPeer + ",\n}\n")
+	parser.Stdin = strings.NewReader(profile)
 	if out, err := parser.CombinedOutput(); err != nil {
 		return fmt.Errorf("load the AppArmor profile: %w: %q", err, out)
 	}

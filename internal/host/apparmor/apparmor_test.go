@@ -34,7 +34,7 @@ func TestLoadDefault(t *testing.T) {
 		"no parser":    {"Y\n", false, nil, "", "apparmor_parser is not installed"},
 		"parser fails": {"Y\n", true, errors.New("permission denied"), "", "permission denied"},
 	} {
-		k := kernel{sysfs(t, "module/apparmor/parameters/enabled", tt.enabled), func() bool { return tt.parser }, func(context.Context) error { return tt.load }}
+		k := kernel{sysfs(t, "module/apparmor/parameters/enabled", tt.enabled), "", func() bool { return tt.parser }, func(context.Context) error { return tt.load }}
 		got, err := k.loadDefault(t.Context())
 		if got != tt.want || (err != nil) != (tt.wantErr != "") || err != nil && !strings.Contains(err.Error(), tt.wantErr) {
 			t.Errorf("%s: %q, %v", name, got, err)
@@ -101,6 +101,25 @@ func TestManageable(t *testing.T) {
 		}
 		if got := manageable(root); got != tt.want {
 			t.Errorf("%+v: got %t", tt, got)
+		}
+	}
+}
+
+func TestRuncWrapper(t *testing.T) {
+	for _, tt := range []struct {
+		restricted, profile string
+		wraps               bool
+	}{{"1\n", Default, true}, {"1\n", "custom", true}, {"1\n", "", false}, {"0\n", Default, false}} {
+		dir := sysfs(t, "sys/kernel/apparmor_restrict_unprivileged_unconfined", tt.restricted)
+		k := kernel{sys: dir, proc: dir, canLoad: func() bool { return true }}
+		if err := os.WriteFile(filepath.Join(dir, "apparmor_parser"), []byte("#!/bin/sh\n/bin/cat >$0.input"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		t.Setenv("PATH", dir)
+		path, err := k.runcWrapper(t.Context(), dir, tt.profile)
+		loaded, _ := os.ReadFile(filepath.Join(dir, "apparmor_parser.input"))
+		if err != nil || (path != "") != tt.wraps || strings.Contains(string(loaded), "muster-runc flags=(unconfined)") != tt.wraps {
+			t.Errorf("%+v: got %q, %v, and loaded %q", tt, path, err, loaded)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func (x *Executor) createProcess(ctx context.Context, req *tasks.CreateTaskReque
 	if err != nil {
 		return fmt.Errorf("build runc options: %w", err)
 	}
-	binary, stateDir, err := x.selectRuntime(id, ociSpec)
+	binary, stateDir, err := x.selectRuntime(ctx, id, ociSpec)
 	if err != nil {
 		return err
 	}
@@ -63,9 +63,14 @@ func (x *Executor) createProcess(ctx context.Context, req *tasks.CreateTaskReque
 }
 
 // selectRuntime returns the program that the shim calls for a new process, where "" is runc, and its state directory.
-func (x *Executor) selectRuntime(id string, ociSpec *specs.Spec) (binary, stateDir string, err error) {
+func (x *Executor) selectRuntime(ctx context.Context, id string, ociSpec *specs.Spec) (binary, stateDir string, err error) {
 	crun, secrets := x.cfg.Crun.Binary(ociSpec), x.cfg.Files.Dir(id)
-	if binary, err = withhold.Runtime(secrets, crun); err != nil {
+	if binary = crun; crun == "" {
+		if binary, err = apparmor.RuncWrapper(ctx, x.cfg.StateDir, ociSpec.Process.ApparmorProfile); err != nil {
+			x.cfg.Log.WarnContext(ctx, "the host's AppArmor profiles will also confine the container's health checks and execs", "container", id, "err", err)
+		}
+	}
+	if binary, err = withhold.Runtime(secrets, binary); err != nil {
 		return "", "", err
 	}
 	if wrapped := binary != crun; !wrapped || crun == "" {

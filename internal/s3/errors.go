@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 )
 
@@ -54,19 +56,49 @@ func (r *responseError) Error() string {
 }
 
 func (r *responseError) remedy() string {
-	// Servers that accept any region also name theirs in unrelated errors.
-	misdirected := r.status/100 == 3 || r.status == http.StatusBadRequest
 	switch {
 	case r.Code == "SecondLevelDomainForbidden" || r.Code == "PathStyleDomainForbidden": // Alibaba OSS and Tencent COS
 		return "specify --s3-virtual-hosted"
-	case misdirected && r.Region != "" && r.Region != r.region:
-		return fmt.Sprintf("the bucket is not in %s: specify --s3-region %s", r.region, oneLine(r.Region, 63))
+	case r.otherRegion() != "":
+		return fmt.Sprintf("the bucket is not in %s: specify --s3-region %s", r.region, r.otherRegion())
 	case r.Endpoint != "":
 		return "the bucket is at " + oneLine(r.Endpoint, 300) + ": correct --s3-region or --s3-endpoint"
 	case r.status == http.StatusForbidden && (r.Code == "AccessDenied" || r.Code == ""):
 		return Needs(r.action)
 	}
 	return ""
+}
+
+var (
+	regionName     = lazyregexp.New(`^[\w-]{1,63}$`)
+	expectedRegion = lazyregexp.New(`region .*is wrong; expecting '([^']*)'`)
+	oracleEndpoint = lazyregexp.New(`\.compat\.objectstorage\.([\w-]+)\.(?:oraclecloud|oci\.customer-oci)\.com(?::443)?$`)
+)
+
+// OtherRegion returns the bucket's region if err shows that the request was signed for another one, and otherwise "".
+func OtherRegion(err error) string {
+	if r, ok := errors.AsType[*responseError](err); ok {
+		return r.otherRegion()
+	}
+	return ""
+}
+
+func (r *responseError) otherRegion() (region string) {
+	// Servers that accept any region also name theirs in unrelated errors.
+	if misdirected := r.status/100 == 3 || r.status == http.StatusBadRequest; misdirected {
+		region = r.Region
+	}
+	if m := expectedRegion().FindStringSubmatch(r.Message); m != nil {
+		region = cmp.Or(region, m[1])
+	}
+	// Oracle reports a wrong region like a wrong key.
+	if m := oracleEndpoint().FindStringSubmatch(r.host); m != nil && r.Code == "SignatureDoesNotMatch" {
+		region = m[1]
+	}
+	if region == r.region || !regionName().MatchString(region) {
+		return ""
+	}
+	return region
 }
 
 func oneLine(s string, limit int) string {

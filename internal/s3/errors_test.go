@@ -160,3 +160,24 @@ func TestOnlyTheDefaultEndpointFallsBackToDualStack(t *testing.T) {
 		})
 	}
 }
+
+func TestOtherRegion(t *testing.T) {
+	const malformed = "<Error><Code>AuthorizationHeaderMalformed</Code><Message>the region 'us-east-1' is wrong; expecting '%s'</Message></Error>"
+	oracle := bucketWithResponse(403, "<Error><Code>SignatureDoesNotMatch</Code></Error>")
+	oracle.Endpoint = "https://acme.compat.objectstorage.me-jeddah-1.oraclecloud.com"
+	for _, tt := range []struct {
+		bucket Bucket
+		want   string
+	}{
+		{bucketWithResponse(400, "<Error><Code>AuthorizationHeaderMalformed</Code><Region>fr-par</Region></Error>"), "fr-par"},
+		{bucketWithResponse(400, fmt.Sprintf(malformed, "SBG")), "SBG"},
+		{oracle, "me-jeddah-1"},
+		{bucketWithResponse(400, fmt.Sprintf(malformed, "other.example/")), ""}, // the region becomes part of a hostname
+		{bucketWithResponse(400, "<Error><Region>us-east-1</Region></Error>"), ""},
+		{bucketWithResponse(403, "<Error><Code>SignatureDoesNotMatch</Code><Region>north</Region></Error>"), ""},
+	} {
+		if err := tt.bucket.Put(t.Context(), "a", nil); OtherRegion(err) != tt.want {
+			t.Errorf("%v: got %q, want %q", err, OtherRegion(err), tt.want)
+		}
+	}
+}

@@ -70,11 +70,20 @@ func (b Bucket) Get(ctx context.Context, key string) ([]byte, error) {
 
 // Delete removes an object. A missing object is not an error.
 func (b Bucket) Delete(ctx context.Context, key string) error {
-	_, err := b.do(ctx, request{action: ActionDelete, method: http.MethodDelete, key: key})
-	if r, ok := errors.AsType[*responseError](err); ok && r.Code == "NoSuchKey" {
-		return nil
-	}
+	_, err := b.DeleteCurrent(ctx, key)
 	return err
+}
+
+// DeleteCurrent is like Delete, and reports whether the bucket keeps the object as a noncurrent version. A bucket whose
+// versioning is suspended also creates a delete marker, but without a version ID.
+func (b Bucket) DeleteCurrent(ctx context.Context, key string) (keepsVersion bool, _ error) {
+	var header http.Header
+	_, err := b.do(ctx, request{action: ActionDelete, method: http.MethodDelete, key: key, responseHeader: &header})
+	if r, ok := errors.AsType[*responseError](err); ok && r.Code == "NoSuchKey" {
+		return false, nil
+	}
+	version := cmp.Or(header.Get("X-Amz-Version-Id"), "null")
+	return header.Get("X-Amz-Delete-Marker") == "true" && version != "null", err
 }
 
 // List returns the objects whose keys begin with prefix.
@@ -140,6 +149,8 @@ type request struct {
 	action, method, key string
 	query               url.Values
 	body                []byte
+	// responseHeader receives the header of a successful response, unless it is nil.
+	responseHeader *http.Header
 }
 
 // do sends a request, repeats it after transient errors, and returns the body of a successful response.
@@ -191,6 +202,9 @@ func (b Bucket) send(ctx context.Context, r request) ([]byte, error) {
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read the response from %s: %w", req.URL.Host, err)
+	}
+	if r.responseHeader != nil {
+		*r.responseHeader = response.Header
 	}
 	return data, nil
 }

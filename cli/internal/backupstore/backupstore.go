@@ -39,11 +39,7 @@ func (o *Options) List(ctx context.Context, env *command.Env, destination string
 		}
 		return listDirectory(backupfile.Path(env, destination))
 	}
-	from, err := o.connect(env, destination)
-	if err != nil {
-		return nil, err
-	}
-	return from.list(ctx)
+	return inBucket(o, env, destination, func(l location) ([]File, error) { return l.list(ctx) })
 }
 
 func listDirectory(dir string) ([]File, error) {

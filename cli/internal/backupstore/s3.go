@@ -36,6 +36,8 @@ type Options struct {
 	keyText []byte
 	// hasDefaults is true once the server's unset options have their defaults.
 	hasDefaults bool
+	// isRegionFixed is true if --s3-region was specified.
+	isRegionFixed bool
 }
 
 // AddServerFlags defines the flags that select an S3 server.
@@ -89,6 +91,24 @@ func (o *Options) connect(env *command.Env, destination string) (location, error
 	}, prefix}, err
 }
 
+// inBucket calls f for a destination. If the server names another region, it calls f again for that region, which
+// [Options.Origin] then returns.
+func inBucket[T []File | []byte](o *Options, env *command.Env, destination string, f func(location) (T, error)) (T, error) {
+	l, err := o.connect(env, destination)
+	if err != nil {
+		return nil, err
+	}
+	result, err := f(l)
+	region := s3.OtherRegion(err)
+	if region == "" || o.isRegionFixed {
+		return result, err
+	}
+	fmt.Fprintf(env.Err, "Using the bucket's region, %s.\n", region)
+	o.server.S3Region = region
+	l.bucket.Region = region
+	return f(l)
+}
+
 func (o *Options) key(env *command.Env) (s3.Key, error) {
 	var content string
 	source := "the environment"
@@ -132,13 +152,13 @@ func (l location) list(ctx context.Context) ([]File, error) {
 
 // download returns the object at url if its name ends in .age, and otherwise the newest backup with that prefix.
 func (o *Options) download(ctx context.Context, env *command.Env, url string) ([]byte, error) {
-	from, err := o.connect(env, url)
-	if err != nil {
-		return nil, err
-	}
-	key := strings.TrimSuffix(from.prefix, "/")
+	return inBucket(o, env, url, func(l location) ([]byte, error) { return l.download(ctx, env, url) })
+}
+
+func (l location) download(ctx context.Context, env *command.Env, url string) ([]byte, error) {
+	key := strings.TrimSuffix(l.prefix, "/")
 	if path.Ext(key) != backup.FileSuffix {
-		files, err := from.list(ctx)
+		files, err := l.list(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -146,11 +166,11 @@ func (o *Options) download(ctx context.Context, env *command.Env, url string) ([
 		if err != nil {
 			return nil, err
 		}
-		key = from.prefix + name
+		key = l.prefix + name
 	}
-	data, err := from.bucket.Get(ctx, key)
+	data, err := l.bucket.Get(ctx, key)
 	if err != nil {
-		return nil, fmt.Errorf("download s3://%s/%s: %w", from.bucket.Name, key, err)
+		return nil, fmt.Errorf("download s3://%s/%s: %w", l.bucket.Name, key, err)
 	}
 	return data, nil
 }
@@ -195,6 +215,7 @@ func serverOf(env *command.Env, key s3.Key) (endpoint, region string) {
 // setDefaults completes the flags. Only the first call counts, because an empty endpoint selects Amazon S3.
 func (o *Options) setDefaults(endpoint, region string) {
 	if !o.hasDefaults {
+		o.isRegionFixed = o.server.GetS3Region() != ""
 		o.server.S3Endpoint = cmp.Or(o.server.GetS3Endpoint(), endpoint)
 		o.server.S3Region = cmp.Or(o.server.GetS3Region(), region)
 	}
@@ -206,18 +227,35 @@ func (o *Options) Verify(ctx context.Context, env *command.Env, destination stri
 	if o.keyFile == "" && o.HasKey(env) && env.Getenv("AWS_SESSION_TOKEN") != "" {
 		return nil, command.Misusef("backups would stop when AWS_SESSION_TOKEN expires: specify a permanent access key with --s3-key-file")
 	}
-	to, err := o.connect(env, destination)
-	if err != nil {
-		return nil, err
-	}
-	probe := to.prefix + "write-test-" + id.New()
-	if err := to.bucket.Put(ctx, probe, []byte(probe)); err != nil {
+	return inBucket(o, env, destination, func(l location) ([]File, error) { return l.verify(ctx, env, destination) })
+}
+
+func (l location) verify(ctx context.Context, env *command.Env, destination string) ([]File, error) {
+	probe := l.prefix + "write-test-" + id.New()
+	if err := l.bucket.Put(ctx, probe, []byte(probe)); err != nil {
 		return nil, fmt.Errorf("write to %s: %w", destination, err)
 	}
-	_, errRead := to.bucket.Get(ctx, probe)
-	errDelete := to.bucket.Delete(ctx, probe)
+	_, errRead := l.bucket.Get(ctx, probe)
+	keepsVersion, errDelete := l.bucket.DeleteCurrent(ctx, probe)
 	if err := cmp.Or(errRead, errDelete); err != nil {
 		return nil, fmt.Errorf("read and delete a test object in %s: %w", destination, err)
 	}
-	return to.list(ctx)
+	if keepsVersion {
+		l.warnOfVersions(ctx, env)
+	}
+	return l.list(ctx)
+}
+
+// warnOfVersions warns unless a lifecycle rule deletes the versions that the bucket keeps.
+func (l location) warnOfVersions(ctx context.Context, env *command.Env) {
+	expires, err := l.bucket.ExpiresVersions(ctx, l.prefix)
+	if expires {
+		return
+	}
+	warning := fmt.Sprintf("bucket %s keeps deleted files as versions, so expired backups free no space: "+
+		"add a lifecycle rule that deletes only noncurrent versions (NoncurrentVersionExpiration), for example after 30 days", l.bucket.Name)
+	if err != nil {
+		warning += "; muster cannot read the bucket's rules, so ignore this if it has one"
+	}
+	env.Warn(warning)
 }

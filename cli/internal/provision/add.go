@@ -238,7 +238,7 @@ func (a *adder) join(ctx context.Context, h *host) error {
 	case isStillMember(ctx, h, err, a.cluster.GetId()):
 		outcome = "is already"
 	case !a.firewalls && errdefs.IsUnavailable(err):
-		return fmt.Errorf("%s; if the managers run ufw or firewalld, use --open-firewall", command.Text(err))
+		return fmt.Errorf("%s; if the managers have a firewall, use --open-firewall", command.Text(err))
 	case errdefs.IsUnavailable(err):
 		return fmt.Errorf("%s; if the host is behind NAT, specify it by its public IP address, so that the firewalls admit it", command.Text(err))
 	default:

@@ -14,7 +14,7 @@ import (
 // probeLocally probes this host, without its ufw, rpm and systemd.
 func probeLocally(t *testing.T, staging string) facts {
 	t.Helper()
-	output, err := localShell(t).run(t.Context(), "ufw() { :; }; rpm() { :; }; systemctl() { :; }\n"+probeScript, "/missing.sock", staging)
+	output, err := localShell(t).run(t.Context(), "ufw() { :; }; rpm() { :; }; systemctl() { :; }\n"+withIptables(probeScript), "/missing.sock", staging)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,14 @@ type firewall string
 const (
 	ufw       firewall = "ufw"
 	firewalld firewall = "firewalld"
+	// iptables has rules that the host restores from a file at boot.
+	iptables firewall = "iptables"
+	// prepared is any other firewall, if its administrator has written rules for the cluster ports.
+	prepared firewall = "prepared"
 )
+
+// isConfigurable is false for "", and for rules that muster cannot make permanent, such as native nftables rules.
+func (f firewall) isConfigurable() bool { return f == ufw || f == firewalld || f == iptables }
 
 // The devices of tasks and bridge networks, and WireGuard's device. Keep them equal to docs/guides/install.md.
 const forwardedDevices, wireguardDevice = "mu0 mu1 mt+ muster0 mb-+", "muwg0"
@@ -43,6 +50,9 @@ func (p ports) lists() []portList {
 
 // allowDevices returns idempotent commands that admit the traffic of muster's devices.
 func (f firewall) allowDevices(p ports) (commands []string) {
+	if f == iptables {
+		return openIptables(iptablesDeviceRules(p))
+	}
 	if f == firewalld {
 		return firewallCmd("--zone=trusted --add-interface=" + strings.Join(strings.Fields(forwardedDevices+" "+wireguardDevice), " --add-interface="))
 	}
@@ -57,6 +67,9 @@ func (f firewall) allowDevices(p ports) (commands []string) {
 
 // allowPeers returns idempotent commands that open the ports to the given addresses only.
 func (f firewall) allowPeers(p ports, peers []netip.Addr) (commands []string) {
+	if f == iptables {
+		return openIptables(iptablesPeerRules(p, peers))
+	}
 	var rules []string
 	for _, peer := range peers {
 		family := "ipv6"
@@ -89,7 +102,7 @@ func (p *provisioner) mayOpenFirewalls(ctx context.Context, hosts []*host) bool 
 	}
 	var names []string
 	for _, h := range working(hosts) {
-		if h.facts.firewall != "" {
+		if h.facts.firewall.isConfigurable() {
 			names = append(names, fmt.Sprintf("%s (%s)", h.target.Account(), h.facts.firewall))
 		}
 	}
@@ -100,17 +113,43 @@ func (p *provisioner) mayOpenFirewalls(ctx context.Context, hosts []*host) bool 
 		p.env.Warn("the firewall of " + strings.Join(names, ", ") + " is left unchanged; --open-firewall configures it for the cluster")
 		return false
 	}
-	return p.env.Agreed(ctx, "These hosts have an active firewall:", names,
-		"Open the cluster ports between all nodes, and allow container traffic, which opens every published port?")
+	question := "Open the cluster ports between all nodes, and allow container traffic, which opens every published port"
+	if slices.ContainsFunc(working(hosts), func(h *host) bool { return h.facts.firewall == iptables }) {
+		question += ", and with iptables also 80 and 443"
+	}
+	return p.env.Agreed(ctx, "These hosts have an active firewall:", names, question+"?")
 }
 
 func (p *provisioner) configureFirewall(ctx context.Context, h *host, commands []string) error {
-	if h.facts.firewall == "" || len(commands) == 0 {
+	if !h.facts.firewall.isConfigurable() {
+		return p.skipFirewall(h)
+	}
+	if len(commands) == 0 {
 		return nil
 	}
 	p.printf(h, "configuring %s", h.facts.firewall)
-	if _, err := h.shell.run(ctx, strings.Join(commands, "\n")); err != nil {
+	output, err := h.shell.run(ctx, strings.Join(commands, "\n"))
+	if err != nil {
 		return fmt.Errorf("configure %s: %w", h.facts.firewall, err)
+	}
+	for line := range strings.Lines(output) {
+		if number, ok := strings.CutPrefix(strings.TrimSpace(line), "restricted="); ok {
+			p.printf(h, "port %s/tcp is left unchanged, because the firewall has its own rules for it", number)
+		}
+	}
+	return nil
+}
+
+// skipFirewall reports that a host's firewall stays as it is. That is an error if --open-firewall cannot open it.
+func (p *provisioner) skipFirewall(h *host) error {
+	switch f := h.facts.firewall; {
+	case f == "":
+		p.printf(h, "found no firewall to configure")
+	case f == prepared || p.openFirewall == nil:
+		p.printf(h, "warning: the firewall is left unchanged, because it is not ufw, firewalld or iptables-persistent")
+	default:
+		return fmt.Errorf("the host's %s rules reject new connections, but --open-firewall can configure only ufw, firewalld and iptables-persistent: "+
+			"open the ports as the installation guide describes under Firewall, and omit the option", f)
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (o *Options) AddUser(fs *pflag.FlagSet) {
 
 // AddFirewall declares --open-firewall.
 func (o *Options) AddFirewall(fs *pflag.FlagSet) {
-	flags.Switch(fs, "open-firewall", "", "configure ufw or firewalld for the cluster without a prompt; =false leaves them unchanged",
+	flags.Switch(fs, "open-firewall", "", "configure ufw, firewalld or saved iptables rules without a prompt; =false leaves them unchanged",
 		func(on bool) { o.openFirewall = &on })
 }
 

@@ -16,10 +16,12 @@ echo "missing=$(for tool in flock gzip sha256sum tar; do command -v $tool >/dev/
 zstd --version >/dev/null && echo zstd=yes
 echo "memory=$(awk '$1 == "MemAvailable:" { print $2 }' /proc/meminfo)"
 
-if ufw status | grep -q '^Status: active'; then
+if ufw status | grep -q '^Status: active' && ! overrides_ufw; then
   echo firewall=ufw
 elif firewall-cmd --quiet --state; then
   echo firewall=firewalld
+else
+  echo "firewall=$(other_firewall)" # see iptables.sh
 fi
 
 program=$(systemctl show --value -p ExecStart muster | sed -n 's/^{ path=\([^ ]*\) .*/\1/p')

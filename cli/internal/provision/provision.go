@@ -172,7 +172,7 @@ func (p *provisioner) logIn(ctx context.Context, h *host) (err error) {
 		return err
 	}
 	before := p.env.Now()
-	output, err := h.shell.run(ctx, probeScript, cmp.Or(h.target.Socket, sshconn.DefaultSocket), stagingDir, hostKeyPath)
+	output, err := h.shell.run(ctx, withIptables(probeScript), cmp.Or(h.target.Socket, sshconn.DefaultSocket), stagingDir, hostKeyPath)
 	if err != nil {
 		return fmt.Errorf("check the host: %w", err)
 	}

@@ -111,7 +111,7 @@ func TestHostKeyAppliesToEveryClient(t *testing.T) {
 	path, s := filepath.Join(t.TempDir(), "muster", keyFile), localShell(t)
 	_, err := s.run(t.Context(), storeKeyScript, path, base64.StdEncoding.EncodeToString(ours.public))
 	must(t, err)
-	output, err := s.run(t.Context(), "ufw() { :; }; rpm() { :; }; systemctl() { :; }\n"+probeScript, "/missing.sock", "/missing", path)
+	output, err := s.run(t.Context(), "ufw() { :; }; rpm() { :; }; systemctl() { :; }\n"+withIptables(probeScript), "/missing.sock", "/missing", path)
 	must(t, err)
 	h := &host{facts: parseFacts(output)}
 	h.facts.version = "1.2.0"

@@ -178,7 +178,7 @@ nightly/docker: $(TOOLS)/testcontainers setup-terraform
 nightly/kubernetes: $(TOOLS)/controller
 nightly/install $(filter nightly/platforms/%,$(NIGHTLY)): $(TOOLS)/nfpm
 $(DEBIAN12_PARTS:%=nightly/%): guest-debian12
-nightly/platforms/debian13: guest-debian13
+nightly/platforms/debian13 nightly/platforms/rented: guest-debian13
 nightly/platforms/arm64: guest-arm64 programs-arm64
 nightly/install: .cache/runc.deb
 nightly/platforms/windows: client-windows-amd64 .cache/wine
@@ -205,7 +205,7 @@ guest-debian12:
 
 guest-debian13:
 	@tools/setup --vm
-	@tools/setup-vm trixie amd64 docker.io needrestart
+	@tools/setup-vm trixie amd64 docker.io needrestart iptables-persistent
 
 guest-arm64: setup-arm64
 	@tools/setup-vm trixie arm64 busybox-static

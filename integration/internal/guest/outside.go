@@ -16,6 +16,9 @@ import (
 // outsideName resolves to the rack's client.
 const outsideName = "www.outside.example"
 
+// largeSize is the size of the outside server's file /large, in bytes.
+const largeSize = 300_000
+
 // outside is a web server and a name server outside the cluster.
 type outside struct {
 	mu       sync.Mutex
@@ -56,6 +59,10 @@ func serveOutside(t *testing.T, on *nodes.Client) *outside {
 }
 
 func (o *outside) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/large" {
+		_, _ = w.Write(make([]byte, largeSize))
+		return
+	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.requests[r.URL.Path]++

@@ -36,10 +36,7 @@ func DebianHostOverSSH(t *testing.T) {
 	s.second.MustMuster("service", "create", "-q", "-p", fmt.Sprint(servicePort, ":80"), "--update-monitor", "0s", "nginx:latest")
 
 	bin := t.TempDir()
-	wrapper := fmt.Sprintf("#!/bin/sh\nexec /usr/bin/ssh -F none -i %s/key -oStrictHostKeyChecking=accept-new -oUserKnownHostsFile=%s/hosts -oServerAliveInterval=60 \"$@\"", s.cache, bin)
-	if err := os.WriteFile(filepath.Join(bin, "ssh"), []byte(wrapper), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	s.wrapSSH(bin)
 	// The command resumes, so it is repeated if the emulated guest exceeds one of its timeouts.
 	add := func(firewall string) {
 		t.Helper()
@@ -64,4 +61,13 @@ func DebianHostOverSSH(t *testing.T) {
 	s.must("ufw disable; systemctl enable --now firewalld")
 	add("firewalld")
 	s.await("firewall-cmd --permanent --list-rich-rules | grep -c "+s.second.Addr.String(), "5")
+}
+
+// wrapSSH writes an ssh command to dir that has the guest's key, and accepts its host key.
+func (g *guest) wrapSSH(dir string) {
+	g.t.Helper()
+	wrapper := fmt.Sprintf("#!/bin/sh\nexec /usr/bin/ssh -F none -i %s/key -oStrictHostKeyChecking=accept-new -oUserKnownHostsFile=%s/hosts -oServerAliveInterval=60 \"$@\"", g.cache, dir)
+	if err := os.WriteFile(filepath.Join(dir, "ssh"), []byte(wrapper), 0o700); err != nil {
+		g.t.Fatal(err)
+	}
 }

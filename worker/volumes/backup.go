@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/volume/held"
 	"github.com/muster/muster/internal/volume/restic"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker/volumes/internal/capture"
@@ -90,12 +91,24 @@ func (s BackupServer) upload(
 	description := &nodepb.RepositoryBackup{
 		At: timestamppb.New(c.At), Hostname: s.Hostname, CaptureId: c.ID, Group: group, Series: v.GetSeries(),
 		VolumeSpec: s.Store.named(name).report().GetSpec(), Consistency: c.Consistency, Manual: r.GetManual(), Name: r.GetName(),
-		Application: v.GetApplication(),
+		Application: v.GetApplication(), HeldSince: s.Store.heldSince(name),
 	}
 	b, err := s.Repositories.Backup(ctx, v.GetRepository(), c.Dir(name), description, func(done, total int64) error {
 		return stream.Send(&nodepb.BackUpVolumesResponse{Progress: &nodepb.RepositoryProgress{Name: name, DoneBytes: done, TotalBytes: total}})
 	})
 	return &nodepb.BackUpVolumesResponse{Result: restic.Result(name, b, err), Pause: durationpb.New(c.Pause)}
+}
+
+// heldSince returns the time of the oldest held snapshot of a volume's current directory, or nil.
+func (s *Store) heldSince(name string) *timestamppb.Timestamp {
+	list, _ := s.snapshots(name) // a backup is better than none
+	created := s.named(name).report().GetCreatedAt().AsTime()
+	for _, v := range list {
+		if v.GetHeld() && !held.IsSuperseded(v) && v.GetCreatedAt().AsTime().After(created) {
+			return v.GetCreatedAt()
+		}
+	}
+	return nil
 }
 
 // TrimBackupStaging implements RepositoryService. It keeps the copies that standby rounds use.

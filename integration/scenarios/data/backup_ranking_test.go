@@ -9,6 +9,8 @@ import (
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/scenario"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/worker/volumes"
 )
 
 func TestAnotherTestDoesNotOverruleAFailure(t *testing.T) {
@@ -115,5 +117,24 @@ func TestCopyAfterAHeldSnapshotMustBeNamed(t *testing.T) {
 		s.Run("", "backup restore -y data", 1, "after a held snapshot")
 		s.Run("", "volume snapshot create --name repaired data", 0, "")
 		s.Run("", "backup restore --dry-run data", 0, "Restore data from repaired")
+	})
+}
+
+func TestHoldOutlivesItsNode(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		before := o.newestBackup()
+		o.do("volume snapshot create --name held data")
+		o.offline("w1", func(s *volumes.Store) {
+			_, err := volumes.Server{Store: s}.HoldVolumeSnapshot(o.T().Context(), &nodepb.HoldVolumeSnapshotRequest{Name: "data", Snapshot: "held"})
+			o.must(err)
+		})
+		o.fill("w1", "broken", "data", "wal")
+		o.do("volume backups create data")
+		o.output("backup status", 0, "data +unknown.*after a held snapshot: if the data is intact, remove")
+		o.loseAll()
+		o.restoreCluster("--yes --remove-unreachable bucket", 1, before+".*taken after a held snapshot")
+		o.expectNoWriter()
+		o.muster("volume backups restore data "+before, 0, "")
+		o.expectDB("i1", "saved")
 	})
 }

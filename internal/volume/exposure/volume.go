@@ -174,6 +174,8 @@ func (inv Inventory) rankedLoss(v Volume, r rank.Ranking) (_ *backuppb.Loss, gap
 	case rank.FailedTest, rank.AfterFailure:
 		note = finding.Code(whypb.Cause_CAUSE_BACKUP_TEST_FAILED)
 		remedy = fmt.Sprintf(`if the data is intact, %s and "muster volume backups test %s"`, create, v.name())
+	case rank.AfterHold:
+		remedy = fmt.Sprintf(`if the data is intact, remove the held snapshots in "muster volume snapshot ls %s", and %s`, v.name(), create)
 	case rank.Shrunk:
 		note = finding.Code(whypb.Cause_CAUSE_VOLUME_BACKUP_SHRUNK)
 		remedy = fmt.Sprintf(`if that is intended, run "muster volume backups accept %s"`, v.name())

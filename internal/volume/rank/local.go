@@ -28,6 +28,13 @@ func IsLost(v *controlpb.VolumeView) bool {
 	return hasData && !slices.ContainsFunc(holders, func(h *controlpb.VolumeHolder) bool { return !h.GetDown() })
 }
 
+// IsInspected reports whether a list has the snapshots of all of a volume's current directories.
+func IsInspected(v *controlpb.VolumeView, list *nodepb.ListVolumeSnapshotsResponse) bool {
+	holders := CurrentHolders(v)
+	isUnlisted := func(h *controlpb.VolumeHolder) bool { return slices.Contains(list.GetUnreachable(), h.GetHostname()) }
+	return list != nil && len(holders) > 0 && !slices.ContainsFunc(holders, isUnlisted)
+}
+
 // StandbyDoubt returns the doubt that a standby would have after the loss of its volume.
 func StandbyDoubt(s *controlpb.StandbyView) Doubt {
 	switch {
@@ -62,11 +69,23 @@ func (a assessor) followsHold(at time.Time) bool {
 	for _, h := range CurrentHolders(a.View) {
 		created = append(created, h.GetVolume().GetCreatedAt().AsTime())
 	}
-	return slices.ContainsFunc(a.Snapshots, func(s *nodepb.VolumeSnapshot) bool {
-		heldAt := s.GetCreatedAt().AsTime()
+	return slices.ContainsFunc(a.holds(), func(heldAt time.Time) bool {
 		isReplaced := slices.ContainsFunc(created, func(t time.Time) bool { return t.After(heldAt) && !t.After(at) })
-		return s.GetHeld() && !a.isSuperseded(s) && at.After(heldAt) && !isReplaced
+		return at.After(heldAt) && !isReplaced
 	})
+}
+
+// holds returns the times of the volume's held snapshots.
+func (a assessor) holds() (times []time.Time) {
+	for _, s := range a.Snapshots {
+		if s.GetHeld() && !a.isSuperseded(s) {
+			times = append(times, s.GetCreatedAt().AsTime())
+		}
+	}
+	if recorded := a.newest[a.Name].GetHeldSince(); recorded != nil && !a.Inspected {
+		times = append(times, recorded.AsTime())
+	}
+	return times
 }
 
 // snapshots returns the volume's snapshots, oldest first.

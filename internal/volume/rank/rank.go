@@ -43,6 +43,8 @@ type Input struct {
 	// Repositories has the volume's backups, and those of the volumes that were captured with it, by name.
 	Repositories map[string]Repository
 	Snapshots    []*nodepb.VolumeSnapshot
+	// Inspected is true if the volume's node has listed Snapshots. Otherwise the newest backup supplies the hold.
+	Inspected bool
 	// View supplies the volume's directories and its standby. It is nil for a removed volume.
 	View *controlpb.VolumeView
 	// HasFiles is true if the volume's current directory is known to have files.

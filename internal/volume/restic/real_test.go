@@ -84,6 +84,7 @@ func (f *fixture) backup() (*nodepb.RepositoryBackup, error) {
 	return f.Backup(f.t.Context(), f.repo, f.data, &nodepb.RepositoryBackup{
 		At: timestamppb.Now(), Hostname: "w1", CaptureId: "c", Series: "s", Group: []string{"db", "wal"}, Consistency: clusterpb.Consistency_CONSISTENCY_HOOKED,
 		VolumeSpec: &clusterpb.VolumeSpec{Name: "db", Labels: map[string]string{"keep": "daily=7,weekly=4 %\n"}}, Manual: true, Name: "before-migration",
+		HeldSince: timestamppb.New(time.Unix(1e9, 1)),
 	}, ignoreProgress)
 }
 

@@ -39,6 +39,7 @@ const (
 	nameTag        = "name"
 	manualTag      = "manual"      // absent for a scheduled backup
 	consistencyTag = "consistency" // absent if the writers were frozen
+	heldTag        = "held-since"  // absent unless the volume had a held snapshot
 )
 
 // contents counts the regular files and the directories of a tree, and the length of the files.
@@ -166,6 +167,9 @@ func tagsOf(b *nodepb.RepositoryBackup, c contents) (tags []string) {
 	if b.GetConsistency() != clusterpb.Consistency_CONSISTENCY_UNSPECIFIED {
 		add(consistencyTag, b.GetConsistency().String())
 	}
+	if since := b.GetHeldSince(); since != nil {
+		add(heldTag, since.AsTime().Format(time.RFC3339Nano))
+	}
 	for name, v := range b.GetVolumeSpec().GetLabels() {
 		add(labelTag, name+"="+v)
 	}
@@ -189,6 +193,9 @@ func (s snapshot) backup() *nodepb.RepositoryBackup {
 	}
 	b.Application = s.pairs(applicationTag)
 	b.DiskBytes, _ = strconv.ParseInt(s.value(diskTag), 10, 64) // 0 means unknown
+	if since, err := time.Parse(time.RFC3339Nano, s.value(heldTag)); err == nil {
+		b.HeldSince = timestamppb.New(since)
+	}
 	if name := s.value(volumeTag); name != "" {
 		b.VolumeSpec = &clusterpb.VolumeSpec{Name: name, Labels: s.pairs(labelTag), Options: s.pairs(optionTag)}
 	}

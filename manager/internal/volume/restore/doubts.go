@@ -30,6 +30,8 @@ type choice []*controlpb.StartRestoreResponse_Candidate
 type directory struct {
 	snapshots []*nodepb.VolumeSnapshot
 	hasFiles  bool
+	// inspected is true if the volume's nodes have listed their snapshots.
+	inspected bool
 }
 
 // inspectedCatalog is [Restorer.catalogFor], with the volume's directory if the request has no ID.
@@ -42,6 +44,8 @@ func (s *Restorer) inspectedCatalog(ctx context.Context, st *state.State, r *con
 	found, _ := volumes.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name}) // a removed volume has none
 	l := c[name]
 	l.snapshots, l.hasFiles = found.GetSnapshots(), s.hasUnsavedFiles(ctx, st, c, name)
+	view, _ := volumes.GetVolume(ctx, &controlpb.GetVolumeRequest{Name: name})
+	l.inspected = rank.IsInspected(view.GetVolume(), found)
 	c[name] = l
 	return c, nil
 }
@@ -89,7 +93,7 @@ func (c catalog) withSettings(st *state.State) map[string]rank.Repository {
 func (c catalog) ranking(st *state.State, name string, now time.Time) rank.Ranking {
 	return rank.Copies(rank.Input{
 		Name: name, Repositories: c.withSettings(st), View: &controlpb.VolumeView{Volume: volumeapi.Named(st, name)},
-		Snapshots: c[name].snapshots, HasFiles: c[name].hasFiles, BackupsOnly: true, Now: now,
+		Snapshots: c[name].snapshots, Inspected: c[name].inspected, HasFiles: c[name].hasFiles, BackupsOnly: true, Now: now,
 	})
 }
 

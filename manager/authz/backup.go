@@ -55,6 +55,10 @@ func (s *Scope) backupRequest(p access.Permission, request proto.Message) error 
 		return cmp.Or(s.volume(p, r.GetName()), s.backupTest(r.GetName()))
 	case *backuppb.CheckVolumeBackupsRequest:
 		return s.backups(p, r.GetName())
+	case *backuppb.ListVolumeBackupFilesRequest:
+		return s.backups(p, r.GetName())
+	case *backuppb.ReadVolumeBackupFileRequest:
+		return s.backups(p, r.GetName())
 	case *backuppb.AcceptVolumeBackupsRequest:
 		return s.backups(p, r.GetName())
 	case *backuppb.CreateVolumeBackupRequest:

@@ -28,6 +28,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	taints target task task_id time_zone tls_sans to tolerations user username_claim version CreateDashboardLinkRequest.role
 	RemoveVolumeBackupsRequest.ids RetryCertificateRequest.host trusted_proxies
 	CreateVolumeBackupRequest.backup_name StartRestoreRequest.backup StartRestoreRequest.new_name
+	ListVolumeBackupFilesRequest.backup ReadVolumeBackupFileRequest.backup
 	snapshot from_snapshot CreateVolumeSnapshotRequest.volumes RemoveVolumeSnapshotRequest.volumes
 	RestoreVolumeSnapshotRequest.volumes RestoreVolumeSnapshotRequest.targets
 	Trust.claims Credential.trust CIJob.repository CIJob.commit CIJob.run

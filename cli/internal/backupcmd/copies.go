@@ -52,10 +52,17 @@ func repositoryOf(v *controlpb.VolumeView, backups []*backuppb.VolumeBackup) ran
 	return r
 }
 
-// rankCopies ranks a volume's copies. It also lists the backups of the other volumes in the newest capture.
+// rankCopies ranks a volume's copies.
 func rankCopies(
 	ctx context.Context, env *command.Env, name string, v *controlpb.VolumeView, backups []*backuppb.VolumeBackup, snapshots []*nodepb.VolumeSnapshot,
 ) rank.Ranking {
+	in := rankInput(ctx, env, name, v, backups)
+	in.Snapshots, in.Inspected = snapshots, v != nil && !rank.IsLost(v)
+	return rank.Copies(in)
+}
+
+// rankInput returns the facts about a volume's backups, and about those of the other volumes in the newest capture.
+func rankInput(ctx context.Context, env *command.Env, name string, v *controlpb.VolumeView, backups []*backuppb.VolumeBackup) rank.Input {
 	all := map[string]rank.Repository{name: repositoryOf(v, backups)}
 	newest, _ := rank.NewestCapture(all, name)
 	for _, member := range newest[name].GetGroup() {
@@ -70,7 +77,14 @@ func rankCopies(
 			all[member] = repositoryOf(view, list)
 		}
 	}
-	return rank.Copies(rank.Input{Name: name, Repositories: all, Snapshots: snapshots, View: v, Now: env.Now()})
+	return rank.Input{Name: name, Repositories: all, View: v, Now: env.Now()}
+}
+
+// listSnapshots returns a volume's snapshots. complete is false if the volume is lost, or if a node has not responded.
+func listSnapshots(ctx context.Context, env *command.Env, v *controlpb.VolumeView) (_ []*nodepb.VolumeSnapshot, complete bool) {
+	conn, _ := env.Control() // already connected
+	found, _ := controlpb.NewVolumeServiceClient(conn).ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: nameOf(v)})
+	return found.GetSnapshots(), rank.IsInspected(v, found)
 }
 
 func getVolume(ctx context.Context, env *command.Env, name string) (*controlpb.VolumeView, error) {

@@ -29,7 +29,7 @@ import (
 // New returns the backup command.
 func New(env *command.Env) *cobra.Command {
 	return command.Group("backup", "Set up backups, check them, and restore data",
-		newRestoreCommand(env), newSetupCommand(env), newStatusCommand(env))
+		newFetchCommand(env), newFilesCommand(env), newRestoreCommand(env), newSetupCommand(env), newStatusCommand(env))
 }
 
 type setup struct {

@@ -39,6 +39,7 @@ var placeholders = map[string]source{
 	"ADDRESS": freeText, "ARG": freeText, "COMMAND": freeText, "GROUP": freeText, "USER@HOST": freeText,
 
 	"auth can-i KIND": from(permissionKinds), "auth can-i VERB": from(permissionVerbs),
+	"backup fetch PATH": freeText, "backup files PATH": freeText,
 	"backup restore COPY": from(backupIDs).or(from(snapshotNames)),
 	"cp DESTINATION":      copyPaths, "cp SOURCE": copyPaths,
 	"findings CODE": freeText, "findings ID": freeText, "findings SUBJECT": services.or(nodes).or(volumes).or(from(routeHosts)),

@@ -211,7 +211,10 @@ func TestAuditOfARecovery(t *testing.T) {
 func TestAuditedByDefault(t *testing.T) {
 	// The operations on a connection of ConnectBuilder are recorded as UseBuilder.
 	routine := []string{"AnnounceAddresses", "ConnectBuilder", "Introduce", "ReportEvents", "ResizeContainer", "ResizeSession", "Session", "WakeServices", "WriteVolatile"}
-	secret := []string{"BackupVolume", "CreateBackup", "CreateStaleBackup", "GetJoinToken", "GetUnlockKey", "ReadArchive", "SaveImages"}
+	secret := []string{
+		"BackupVolume", "CreateBackup", "CreateStaleBackup", "GetJoinToken", "GetUnlockKey", "ListVolumeBackupFiles",
+		"ReadArchive", "ReadVolumeBackupFile", "SaveImages",
+	}
 	scenario.ForEachMethod(func(name string, rule call.Rule) {
 		if name = path.Base(name); (rule.Write || slices.Contains(secret, name)) && rule.Audited == slices.Contains(routine, name) {
 			t.Errorf("%s is audited: %t", name, rule.Audited)

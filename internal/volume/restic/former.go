@@ -63,6 +63,18 @@ func (e withFormer) Restore(ctx context.Context, r *nodepb.Repository, id, paren
 	return missing
 }
 
+// Browse implements browser.
+func (e withFormer) Browse(ctx context.Context, r *nodepb.Repository, id string) (_ Tree, missing error) {
+	for _, repo := range Generations(r) {
+		tree, err := browse(ctx, e.Engine, repo, id)
+		if !errdefs.IsNotFound(err) {
+			return tree, err
+		}
+		missing = cmp.Or(missing, err)
+	}
+	return nil, missing
+}
+
 // Mark implements marker.
 func (e withFormer) Mark(ctx context.Context, r *nodepb.Repository, marks []*nodepb.BackupMark) error {
 	return eachExisting(r, func(repo *nodepb.Repository) error { return Mark(ctx, e.Engine, repo, marks) })

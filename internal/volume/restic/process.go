@@ -40,6 +40,8 @@ type command struct {
 	privateCache bool
 	// background lowers the CPU priority.
 	background bool
+	// streams is true if the output is the command's work. A slow reader of it is then not a stall.
+	streams bool
 	// started receives the PID, and may be nil.
 	started func(pid int)
 }
@@ -89,6 +91,25 @@ type process struct {
 	stall time.Duration
 	// printed counts the bytes of output, which do not show progress.
 	printed atomic.Int64
+	// delivering is true while the reader of a stream handles a piece of it. delivered counts the pieces.
+	delivering atomic.Bool
+	delivered  atomic.Int64
+}
+
+// pacedReader records the activity of a stream's reader.
+type pacedReader struct {
+	io.Reader
+
+	process *process
+}
+
+// Read implements io.Reader.
+func (r pacedReader) Read(b []byte) (int, error) {
+	r.process.delivering.Store(false)
+	n, err := r.Reader.Read(b)
+	r.process.delivered.Add(1)
+	r.process.delivering.Store(err == nil)
+	return n, err
 }
 
 // Write counts output.
@@ -122,7 +143,11 @@ func (p *process) run(ctx context.Context, c command) error {
 	reading.Go(func() {
 		p.consume(stderr, func(r io.Reader) error { return report.read(r, p.stall/4) })
 	})
-	truncated := p.consume(stdout, c.stdout)
+	output := io.Reader(stdout)
+	if c.streams {
+		output = pacedReader{stdout, p}
+	}
+	truncated := p.consume(output, c.stdout)
 	reading.Wait()
 	err := p.cmd.Wait()
 	switch cause := context.Cause(ctx); {
@@ -169,7 +194,8 @@ func (p *process) watch(ctx context.Context, counters string) {
 		if _, err := fmt.Sscanf(string(content), "rchar: %d\nwchar: %d", &read, &written); err != nil {
 			return
 		}
-		if now := read + written - p.printed.Load(); now-last >= minActivity {
+		isStreaming := p.delivered.Swap(0) > 0 || p.delivering.Load()
+		if now := read + written - p.printed.Load(); now-last >= minActivity || isStreaming {
 			last, idle = now, -1
 		}
 	}

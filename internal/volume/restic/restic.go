@@ -132,21 +132,33 @@ func (p *Program) Backup(ctx context.Context, r *nodepb.Repository, dir string, 
 
 var fileID = lazyregexp.New(`^[0-9a-f]{64}$`)
 
-// Restore implements Engine.
-func (p *Program) Restore(ctx context.Context, r *nodepb.Repository, id, parent string, progress Progress) error {
+func validateID(id string) error {
 	if !fileID.MatchString(id) {
 		return errtext.Invalidf("backup ID %s: use 64 hexadecimal digits", text.Quote(id))
 	}
+	return nil
+}
+
+// probeBackup is like probe, and returns NotFound if the repository lacks a backup.
+func (r *repository) probeBackup(ctx context.Context, id string) error {
+	if err := r.probe(ctx); err != nil {
+		return err
+	}
+	found, err := r.list(ctx, snapshotsDir+id)
+	if err == nil && len(found) == 0 {
+		return fmt.Errorf("it has no backup %.8s: %w", id, errdefs.ErrNotFound)
+	}
+	return err
+}
+
+// Restore implements Engine.
+func (p *Program) Restore(ctx context.Context, r *nodepb.Repository, id, parent string, progress Progress) error {
+	if err := validateID(id); err != nil {
+		return err
+	}
 	return p.read(r, func(repo *repository) error {
-		if err := repo.probe(ctx); err != nil {
+		if err := repo.probeBackup(ctx, id); err != nil {
 			return err
-		}
-		found, err := repo.list(ctx, snapshotsDir+id)
-		if err != nil {
-			return err
-		}
-		if len(found) == 0 {
-			return fmt.Errorf("it has no backup %.8s: %w", id, errdefs.ErrNotFound)
 		}
 		args := []string{"restore", "--no-lock", "--sparse", "--target=" + parent}
 		for _, pattern := range hostattr.Patterns() { // restic would also remove those that the backup lacks

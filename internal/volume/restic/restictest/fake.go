@@ -178,9 +178,7 @@ func measure(dir string, b *nodepb.RepositoryBackup) error {
 	})
 }
 
-// Restore implements restic.Engine.
-func (f *Fake) Restore(ctx context.Context, r *nodepb.Repository, id, parent string, progress restic.Progress) error {
-	var found backup
+func (f *Fake) find(r *nodepb.Repository, id string) (found backup, _ error) {
 	err := f.open(r, false, func(r *repository) error {
 		i := slices.IndexFunc(r.backups, func(b backup) bool { return b.GetId() == id })
 		if i < 0 {
@@ -189,6 +187,12 @@ func (f *Fake) Restore(ctx context.Context, r *nodepb.Repository, id, parent str
 		found = r.backups[i]
 		return r.check()
 	})
+	return found, err
+}
+
+// Restore implements restic.Engine.
+func (f *Fake) Restore(ctx context.Context, r *nodepb.Repository, id, parent string, progress restic.Progress) error {
+	found, err := f.find(r, id)
 	if err != nil {
 		return err
 	}

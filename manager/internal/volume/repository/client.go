@@ -57,12 +57,24 @@ func Stream[Request, Response any](
 	method func(nodepb.RepositoryServiceClient, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Response], error),
 	request *Request, handle func(*Response),
 ) error {
+	return Relay(ctx, c, n, method, request, func(r *Response) error {
+		handle(r)
+		return nil
+	})
+}
+
+// Relay is like [Stream], but an error from handle ends the call.
+func Relay[Request, Response any](
+	ctx context.Context, c *Client, n *clusterpb.Node,
+	method func(nodepb.RepositoryServiceClient, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Response], error),
+	request *Request, handle func(*Response) error,
+) error {
 	return c.Call(n, func(node nodepb.RepositoryServiceClient) error {
 		stream, err := method(node, ctx, request)
 		for err == nil {
 			var r *Response
 			if r, err = stream.Recv(); err == nil {
-				handle(r)
+				err = handle(r)
 			}
 		}
 		if errors.Is(err, io.EOF) {

@@ -19,7 +19,7 @@ const unset = "default"
 // remove.
 func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]string) {
 	for _, f := range []struct{ name, kind, label, usage string }{
-		{"backup", "schedule", policy.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, or off"},
+		{"backup", "schedule", policy.BackupLabel, "back up to the destination of the cluster's backups: hourly, daily, weekly, a cron expression, external (another tool backs it up), or off"},
 		{"backup-keep", "rules", policy.KeepLabel, "backups to keep: a count, all, or a list such as daily=7,weekly=4; overrides the --keep of the cluster's schedule"},
 		{"backup-shrink", "mode", policy.ShrinkLabel, "after an empty or far smaller backup: hold the one before it and report a finding, or allow it (default hold)"},
 		{"backup-test", "command", policy.TestLabel, "test the newest backup every week: a shell command that runs in a copy of the service, ready (no command), or off"},
@@ -46,7 +46,7 @@ func protectionFlags(cmd *cobra.Command, add *map[string]string, remove *[]strin
 		})
 	}
 	command.CompleteFlag(cmd, "backup-test", policy.Ready, policy.Off, unset)
-	command.CompleteFlag(cmd, "backup", "hourly", "daily", "weekly", "monthly", policy.Off, unset)
+	command.CompleteFlag(cmd, "backup", "hourly", "daily", "weekly", "monthly", policy.External, policy.Off, unset)
 }
 
 // checkApplied warns about a volume's settings without effect, and its torn copies. It fails if the leader took the

@@ -25,6 +25,8 @@ func VolumeBackup(v *controlpb.VolumeView, now time.Time) string {
 		return cmp.Or(age, "none yet")
 	case age != "":
 		return age + " (not scheduled)"
+	case v.GetProtection().GetBackupExternal():
+		return policy.External
 	case v.GetProtection().GetBackupOff():
 		return policy.Off
 	}

@@ -331,6 +331,7 @@ func (r recoverer) restore(ctx context.Context, head *state.State, archive io.Re
 	if opts.GetRehearse() {
 		c.Isolated, c.Rehearsal = true, &clusterpb.Rehearsal{AllowEgress: opts.GetAllowEgress()}
 	}
+	c.StartEmpty = opts.GetStartEmpty() || opts.GetRehearse()
 	c.RemoveUnreachable, c.Origin, c.OriginKey = opts.GetRemoveUnreachable(), opts.GetOrigin(), opts.GetOriginKey()
 	if c.Volumes, c.Standbys, err = storedVolumes(ctx, n.cfg.StateDir); err != nil {
 		n.log.WarnContext(ctx, "cannot list this host's volumes for the preview", "err", err)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -117,10 +118,10 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 		_, recorded := state.BackupSet(p.state, name)
 		copies, line := state.VolumeCopies(p.state, name), volume.Describe(name, users[name])
 		hasKey := len(p.state.Secrets().GetBackupKey()) > 0
-		isCache := policies[name].GetBackupOff() && len(users[name]) > 0 && len(copies) == 1
+		isCache := p.StartEmpty && policy.MayStartEmpty(policies[name]) && len(users[name]) > 0 && len(copies) == 1
 		switch {
 		case hasKey && isCache && !recorded: // its restore waits like any other, finds no backup, and lets it start empty
-			addLine(&p.Preview.Unprotected, line+" has no backup, and starts empty"+p.conditions(name, copies[0], absent))
+			addLine(&p.Preview.EmptyVolumes, line+p.conditions(name, copies[0], absent))
 		case !hasKey || !recorded && policies[name].GetBackupSchedule() == "":
 			addLine(&p.Preview.Unprotected, line+" has no backup")
 			continue

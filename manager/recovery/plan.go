@@ -44,6 +44,8 @@ type Case struct {
 	RemoveUnreachable bool
 	Origin            *clusterpb.BackupSpec
 	OriginKey         []byte
+	// StartEmpty is as in [recoverypb.RestoreOptions].
+	StartEmpty bool
 	// Volumes are the volumes on a restoring host's disk. The state may still list these volumes under the host's
 	// previous node ID.
 	Volumes []*clusterpb.NodeVolume

@@ -78,7 +78,7 @@ func inheritBackups(s *State, specs map[string]*clusterpb.VolumeSpec, settings m
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		inherited := maps.Clone(settings[name])
 		maps.DeleteFunc(inherited, func(key, _ string) bool { return key != policy.BackupLabel && key != policy.KeepLabel })
-		if schedule := inherited[policy.BackupLabel]; schedule == "" || schedule == policy.Off {
+		if schedule := inherited[policy.BackupLabel]; schedule == "" || policy.IsBackupOff(schedule) {
 			continue
 		}
 		for _, other := range group.Of(writers, name) {
@@ -196,7 +196,9 @@ func resolveProtection(s *State, v *clusterpb.VolumeSpec, settings map[string]st
 		p.Problems = []string{err.Error()}
 	}
 	if volume.IsExternal(v) || !feature.VolumeProtection.In(s.Cluster()) {
-		return &clusterpb.VolumeProtection{BackupOff: p.GetBackupOff(), MaxPause: p.GetMaxPause(), Problems: p.GetProblems()}
+		return &clusterpb.VolumeProtection{
+			BackupOff: p.GetBackupOff(), BackupExternal: p.GetBackupExternal(), MaxPause: p.GetMaxPause(), Problems: p.GetProblems(),
+		}
 	}
 	policy.Resolve(p, settings, s.Cluster().GetBackups().GetSpec())
 	if p.GetStandby() != "" {

@@ -39,6 +39,7 @@ func writePreview(w io.Writer, p *recoverypb.Preview) error {
 	writeLines(w, "This data is restored from its newest backup", p.GetRestores())
 	writeLines(w, "The volumes' backups were taken at", p.GetBackupAges())
 	writeLines(w, "This data is not restored", p.GetUnprotected())
+	writeLines(w, `These volumes start empty, because their backups are off ("muster swarm restore" without --rehearse lets them wait)`, p.GetEmptyVolumes())
 	writeLines(w, "Unreachable or removed nodes have volume data", p.GetVolumeWarnings())
 	var unconfirmed []string
 	for _, r := range p.GetNodes() {
@@ -106,7 +107,7 @@ func nameOf(r *recoverypb.NodeReport) string {
 // outcome summarizes a recovery's effect on the cluster. It omits details that can change each time
 // the nodes are queried.
 func outcome(p *recoverypb.Preview) []string {
-	lines := []string{lossSummary(p), p.GetRefusal()}
+	lines := append([]string{lossSummary(p), p.GetRefusal()}, p.GetEmptyVolumes()...)
 	for _, r := range p.GetNodes() {
 		lines = append(lines, fmt.Sprint(r.GetNode().GetId(), r.GetAdded(), r.GetRemoval() != "", r.GetDoubt() != ""))
 	}

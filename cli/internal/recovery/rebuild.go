@@ -44,6 +44,7 @@ func (b *Rebuild) Run(ctx context.Context, env *command.Env, source string, host
 	b.yes = yes
 	b.dryRun = dryRun
 	b.removeUnreachable = true
+	b.startEmpty = true
 	targets, err := provision.ParseTargets(hosts)
 	switch {
 	case err != nil:

@@ -87,6 +87,7 @@ func awaitOutcome(ctx context.Context, env *command.Env, p *recoverypb.Preview, 
 	writeList(env.Out, "Running or completed", r.running)
 	writeLines(env.Out, skipped, r.skipped)
 	writeLines(env.Out, "Not restored", p.GetUnprotected())
+	writeLines(env.Out, "Started empty", p.GetEmptyVolumes())
 	writeLines(env.Out, "Restored, but check the application", r.mismatched)
 	writeLines(env.Out, "Failed", r.failed)
 	return r, nil

@@ -28,7 +28,9 @@ type restoreOptions struct {
 	store                           backupstore.Options
 	isolated, rehearse, allowEgress bool
 	removeUnreachable, detach       bool
-	availability                    clusterpb.NodeSpec_Availability
+	// startEmpty is set only by "backup restore", whose plan names those volumes.
+	startEmpty   bool
+	availability clusterpb.NodeSpec_Availability
 }
 
 // NewRestoreCommand returns "swarm restore".
@@ -122,6 +124,7 @@ func (o *restoreOptions) apply(ctx context.Context, env *command.Env, client rec
 			AdvertiseAddr: o.advertise, ListenAddr: o.listen, DataPathAddr: o.dataPath,
 			DryRun: dryRun, Force: o.force, Isolated: o.isolated, Availability: o.availability,
 			RemoveUnreachable: o.removeUnreachable, Origin: origin, OriginKey: key, Rehearse: o.rehearse, AllowEgress: o.allowEgress,
+			StartEmpty: o.startEmpty,
 		})
 		return r.GetPreview(), err
 	})
@@ -184,6 +187,10 @@ func awaitData(ctx context.Context, env *command.Env, p *recoverypb.Preview, det
 // restore repeats the request without the origin if the daemon rejects unknown fields. Such a daemon restores no volumes.
 func restore(ctx context.Context, client recoverypb.RecoveryServiceClient, archive []byte, opts *recoverypb.RestoreOptions) (*recoverypb.RestoreResponse, error) {
 	r, err := sendRestore(ctx, client, archive, opts)
+	if text.IsUnknownField(err) && opts.GetStartEmpty() { // its volumes then wait for "volume choose --empty"
+		opts.StartEmpty = false
+		r, err = sendRestore(ctx, client, archive, opts)
+	}
 	if !text.IsUnknownField(err) {
 		return r, err
 	}

@@ -206,8 +206,38 @@ func TestCacheStartsEmptyAfterARecovery(t *testing.T) {
 		o.do("volume backups create kept", "volume backups create data")
 		o.loseAll()
 		o.on = "i1"
-		o.muster("backup restore --yes -i key ./bucket", 0, "volume kept, as of.*Running or completed: db, other.*scratch .service db. has no backup, and starts empty")
+		o.muster("backup restore --yes -i key ./bucket", 0,
+			"start empty[^\n]*\n  volume scratch.*volume kept, as of.*Running or completed: db, other.*Started empty:\n  volume scratch .service db.")
 		o.expectContent("i1", "saved", "data", "wal")
+	})
+}
+
+func TestVolumeStartsEmptyOnlyOnRequest(t *testing.T) {
+	for setting, restore := range map[string]string{"off": "swarm restore --remove-unreachable", "external": "backup restore"} {
+		t.Run(setting, func(t *testing.T) {
+			withRestores(t, 1, func(o *restoreOperator) {
+				o.do("volume create --label muster.backup="+setting+" own", "service create -q --name other --mount source=own,target=/d redis")
+				time.Sleep(time.Second)
+				o.do("swarm backup schedule run")
+				o.loseAll()
+				o.on = "i1"
+				status := map[string]int{"external": 1}[setting]
+				o.expectNone(o.muster(restore+" --yes -i key ./bucket", status, "not restored:\n  volume own "), "start empty")
+				time.Sleep(5 * time.Minute)
+				o.expectBlocked("other", "its volume own")
+			})
+		})
+	}
+}
+
+func TestExternalVolumeOfAStackDoesNotStartEmpty(t *testing.T) {
+	withUnprotectedStack(t, func(o *restoreOperator) {
+		o.do("volume update --backup external shop_files", "backup setup "+o.WorkDir)
+		o.PowerOff(o.Nodes["w1"])
+		time.Sleep(time.Minute)
+		o.muster("backup restore -y shop", 1, "cannot restore shop_files")
+		o.awaitTaskOn("shop_db", "w2")
+		o.expectBlocked("shop_web", "shop_files")
 	})
 }
 

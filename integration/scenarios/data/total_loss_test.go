@@ -64,7 +64,7 @@ func TestTotalLossNamesTheNextCommand(t *testing.T) {
 		o.muster(next, 0, "volume data .service.* is now restored from its backup")
 		o.muster("volume backups restore --status", 0, "")
 		o.expectDB("i1", "saved")
-		o.awaitTaskOn("cache", "i1")
+		o.expectBlocked("cache", "its volume scratch")
 	})
 }
 

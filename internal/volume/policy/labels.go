@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
 // The labels of a volume, or of a service's mount.
@@ -27,6 +29,17 @@ const (
 
 // Off disables the feature of BackupLabel, StandbyLabel, FailoverAfterLabel or TestLabel.
 const Off = "off"
+
+// External is like Off for BackupLabel, and declares that another tool backs up the volume. It never starts empty.
+const External = "external"
+
+// IsBackupOff reports whether a value of BackupLabel excludes a volume from backups.
+func IsBackupOff(value string) bool { return value == Off || value == External }
+
+// MayStartEmpty reports whether "backup restore" may continue without a lost volume that has no backup.
+func MayStartEmpty(p *clusterpb.VolumeProtection) bool {
+	return p.GetBackupOff() && !p.GetBackupExternal()
+}
 
 // Auto lets the leader select the node of StandbyLabel, unless a node has that name.
 const Auto = "auto"
@@ -90,6 +103,6 @@ func Replace(labels, settings map[string]string) map[string]string {
 
 // NeedsCluster reports whether labels request a backup, a backup test or a standby.
 func NeedsCluster(labels map[string]string) bool {
-	return Tested(labels) || FailsOver(labels) || labels[BackupLabel] != Off && labels[BackupLabel]+labels[KeepLabel] != "" ||
+	return Tested(labels) || FailsOver(labels) || !IsBackupOff(labels[BackupLabel]) && labels[BackupLabel]+labels[KeepLabel] != "" ||
 		labels[StandbyLabel] != Off && labels[StandbyLabel]+labels[IntervalLabel] != ""
 }

@@ -60,7 +60,8 @@ func invalid(message string) error { return errdefs.ErrInvalidArgument.WithMessa
 func Set(p *clusterpb.VolumeProtection, key, value string) (err error) {
 	switch key {
 	case BackupLabel:
-		if p.BackupOff = value == Off; !p.GetBackupOff() {
+		p.BackupExternal = value == External
+		if p.BackupOff = IsBackupOff(value); !p.GetBackupOff() {
 			p.BackupSchedule, err = parseSchedule(value)
 		}
 	case KeepLabel:
@@ -102,7 +103,7 @@ func parseSchedule(value string) (string, error) {
 		value = "@" + value
 	}
 	if _, err := schedule.Parse(value, ""); err != nil || value == schedule.Manual {
-		return "", errors.New(`use hourly, daily, weekly, monthly, a cron expression such as "30 2 * * *", "@every DURATION" or off`)
+		return "", errors.New(`use hourly, daily, weekly, monthly, a cron expression such as "30 2 * * *", "@every DURATION", external or off`)
 	}
 	return value, nil
 }

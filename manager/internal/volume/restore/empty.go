@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"github.com/muster/muster/internal/volume/policy"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/volume"
@@ -9,10 +10,12 @@ import (
 
 const startsEmptyReason = "its backups are off, so it starts empty"
 
-// startsEmpty reports whether a lost volume continues without data: the user has turned its backups off, and it has none.
+// startsEmpty reports whether a lost volume continues without data. A recovery orders the restore of a volume without a
+// schedule or a recorded repository only if the user has allowed that.
 func (l listing) startsEmpty(st *state.State, name string) bool {
-	hasBackup := len(l.backups)+len(l.others) > 0 || l.unreadable != "" || state.VolumeBackupStatus(st, name).GetLastSuccess() != nil
-	return !hasBackup && state.VolumeProtections(st)[name].GetBackupOff()
+	_, recorded := state.BackupSet(st, name)
+	mayHaveBackup := recorded || len(l.backups)+len(l.others) > 0 || l.unreadable != ""
+	return !mayHaveBackup && policy.MayStartEmpty(state.VolumeProtections(st)[name])
 }
 
 // startEmpty returns the changes that end a volume's automatic restore, and release its tasks. A lost copy that returns

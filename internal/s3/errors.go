@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/internal/lazyregexp"
@@ -26,12 +27,21 @@ const (
 // Needs returns the remedy for a denied action.
 func Needs(action string) string { return "the access key needs the permission " + action }
 
-// IsDenied reports whether a server has rejected the access key. It reads the text, which is all that a manager forwards.
+// KeyRejected is the reason of a manager's error if [IsKeyRejected] applies to its cause.
+const KeyRejected = "S3_KEY_REJECTED"
+
+// IsDenied reports whether a server has denied a request, for any reason.
 func IsDenied(err error) bool {
-	return err != nil && strings.Contains(err.Error(), fmt.Sprint(statusText, http.StatusForbidden))
+	r, ok := errors.AsType[*responseError](err)
+	return ok && r.status == http.StatusForbidden
 }
 
-const statusText = " returned HTTP status "
+// IsKeyRejected reports whether a server does not accept the access key itself. A policy, a proxy or a wrong clock also
+// cause the status 403, with other codes.
+func IsKeyRejected(err error) bool {
+	r, ok := errors.AsType[*responseError](err)
+	return ok && slices.Contains([]string{"InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken"}, r.Code)
+}
 
 // responseError is an error response.
 type responseError struct {
@@ -45,7 +55,7 @@ type responseError struct {
 
 // Error implements error.
 func (r *responseError) Error() string {
-	s := fmt.Sprint(r.host, statusText, r.status)
+	s := fmt.Sprintf("%s returned HTTP status %d", r.host, r.status)
 	if r.Code != "" {
 		s += ": " + oneLine(r.Code+": "+r.Message, 300)
 	}

@@ -93,7 +93,7 @@ func (b bucket) remove(ctx context.Context, name string) error {
 
 // explain adds the remedy for a rejected access key.
 func (b bucket) explain(err error) error {
-	if !s3.IsDenied(err) {
+	if !s3.IsDenied(err) && !s3.IsKeyRejected(err) {
 		return err
 	}
 	destination := strings.TrimSuffix("s3://"+b.s3.Name+"/"+b.prefix, "/")

@@ -6,8 +6,10 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/s3"
 	"github.com/muster/muster/internal/volume/lineage"
 	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -50,5 +52,9 @@ func (s *Scheduler) destinationError(ctx context.Context, st *state.State, err e
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return errtext.Preconditionf("%s on %s: %s", st.Cluster().GetBackups().GetSpec().GetDestination(), s.cfg.Hostname, errtext.Brief(err))
+	stripped := errtext.Preconditionf("%s on %s: %s", st.Cluster().GetBackups().GetSpec().GetDestination(), s.cfg.Hostname, errtext.Brief(err))
+	if s3.IsKeyRejected(err) {
+		return call.WithReason(stripped, s3.KeyRejected)
+	}
+	return stripped
 }

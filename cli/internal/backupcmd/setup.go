@@ -50,7 +50,8 @@ func newSetupCommand(env *command.Env) *cobra.Command {
 			"for the services that can start alone.\n\nThe bucket's access key, endpoint and region come from the options or the AWS_* variables. " +
 			"On a terminal, the command prompts for a missing access key.\n\n" +
 			"Repeating the command keeps the backup key and all settings that you omit. Without DESTINATION, it also keeps the access key, " +
-			"unless the bucket rejects it. If the earlier backups have vanished, the command starts without them.",
+			"unless the bucket rejects it. If the earlier backups have vanished, the command starts without them. " +
+			"A directory needs --force for that, because it may only be unmounted.",
 		Example: "  muster backup setup s3://acme-backups/prod\n  muster backup setup --schedule @hourly --keep-rules hourly=24,daily=14",
 		Args:    command.MaxArgs(1),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return s.run(cmd.Context(), cmd.Flags()) },
@@ -61,7 +62,7 @@ func newSetupCommand(env *command.Env) *cobra.Command {
 		flags.Name, flags.Into(&s.schedule))
 	flags.Var(fs, "keep-rules", "", "backups to keep (default unchanged, or daily=7,weekly=4,monthly=6)",
 		backupschedule.KeepRules, flags.Into(&s.retention))
-	flags.On(fs, &s.force, "force", "", "change the destination, or share it with another cluster")
+	flags.On(fs, &s.force, "force", "", "change the destination, share it with another cluster, or start again in an emptied directory")
 	return cmd
 }
 
@@ -96,7 +97,7 @@ func (s *setup) run(ctx context.Context, fs *pflag.FlagSet) error {
 	case moves(old, next) && !s.force:
 		return fmt.Errorf("the backups go to %s, which the cluster could no longer restore from: to switch anyway, add --force", location(old))
 	}
-	if err := cmp.Or(err, backup.ValidateSpec(next)); err != nil {
+	if err := cmp.Or(err, backup.ValidateSpec(next), s.checkMounted(ctx, c.GetBackups(), next)); err != nil {
 		return err
 	}
 	if err := s.apply(ctx, controlpb.NewFileServiceClient(conn), old, next, accessKey); err != nil {

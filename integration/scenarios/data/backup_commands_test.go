@@ -24,6 +24,9 @@ func serveBucket(o *restoreOperator, host string) (endpoint string, stop func() 
 		key := strings.TrimPrefix(r.URL.Path, "/acme/")
 		body, _ := io.ReadAll(r.Body)
 		switch stored, exists := objects.Load(key); {
+		case strings.Contains(r.Header.Get("Authorization"), "Credential=revoked"):
+			w.WriteHeader(http.StatusForbidden)
+			_, _ = io.WriteString(w, "<Error><Code>InvalidAccessKeyId</Code></Error>")
 		case !strings.Contains(r.Header.Get("Authorization"), "Credential=good"):
 			w.WriteHeader(http.StatusForbidden)
 		case r.Method == http.MethodPut:

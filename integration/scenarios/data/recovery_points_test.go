@@ -153,7 +153,12 @@ func TestSetupRepairsAnEmptiedDestination(t *testing.T) {
 				if noticed {
 					o.muster("volume backups create data", 1, "are missing.*muster backup setup")
 				}
-				o.muster("backup setup", 0, "have vanished")
+				o.muster("backup setup", 1, "mount it on all nodes, or add --force")
+				o.muster("backup setup --schedule @hourly", 1, "mount it on all nodes, or add --force")
+				if list := o.Repositories.Backups(""); len(list) > 0 {
+					o.T().Fatalf("a directory that may be unmounted has the backups %v", list)
+				}
+				o.muster("backup setup --force", 0, "have vanished")
 				o.AwaitFindings("")
 				o.loseAll()
 				o.restoreCluster("--remove-unreachable bucket", 0, "")
@@ -161,6 +166,19 @@ func TestSetupRepairsAnEmptiedDestination(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSetupRepairsAnEmptiedBucket(t *testing.T) {
+	withUnprotectedStack(t, func(o *restoreOperator) {
+		endpoint, stop := serveBucket(o, "i1")
+		o.Environment = map[string]string{"MUSTER_CONTEXT_DIR": o.T().TempDir(), "AWS_ENDPOINT_URL": endpoint, "AWS_ACCESS_KEY_ID": "good", "AWS_SECRET_ACCESS_KEY": "s"}
+		o.do("backup setup s3://acme/prod")
+		o.must(stop())
+		o.Repositories.Remove("")
+		_, stop = serveBucket(o, "i1")
+		defer func() { _ = stop() }()
+		o.muster("backup setup", 0, "have vanished")
+	})
 }
 
 func TestSetupKeepsTheRotatedKey(t *testing.T) {
@@ -188,6 +206,8 @@ func TestSetupReplacesARejectedAccessKey(t *testing.T) {
 		o.Environment["AWS_ACCESS_KEY_ID"] = "good2"
 		o.muster("backup setup", 0, "keeps its access key")
 		spec := o.State().Cluster().GetBackups().GetSpec()
+		o.RunWithInput("m1", "AWS_ACCESS_KEY_ID=restricted\nAWS_SECRET_ACCESS_KEY=s\n", "secret update "+spec.GetS3Secret()+" -", 0, "")
+		o.output("backup setup", 1, "keeps its access key")
 		o.RunWithInput("m1", "AWS_ACCESS_KEY_ID=revoked\nAWS_SECRET_ACCESS_KEY=s\n", "secret update "+spec.GetS3Secret()+" -", 0, "")
 		o.muster("volume backups create shop_data", 1, `403.*run "muster backup setup s3://acme/prod"`)
 		o.muster("backup setup", 0, "Updating the access key")

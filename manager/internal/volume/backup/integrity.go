@@ -96,7 +96,7 @@ func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source
 	if list, err := s.list(ctx, cmp.Or(m.node, s.self(st)), repo); err != nil || slices.ContainsFunc(list, isEvidence) {
 		return err
 	}
-	return fmt.Errorf(`%w from %s: mount or restore the destination, or run "muster backup setup" (or repeat "schedule set") to start without them`,
+	return fmt.Errorf(`%w from %s: mount or restore the destination, or run "muster backup setup --force" (or repeat "schedule set") to start without them`,
 		errVanished, destination(st).GetDestination())
 }
 

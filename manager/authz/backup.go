@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -91,6 +92,11 @@ func (f filter) volumeBackup(b *backuppb.VolumeBackup) bool {
 // exposure filters a row of the backup status, and reports whether the user may read it.
 func (f filter) exposure(e *backuppb.Exposure) bool {
 	keep(&e.Findings, f.canReadFinding)
+	for i, gap := range e.GetGaps() {
+		if subject, _, hasErr := strings.Cut(gap, exposure.Unreadable); hasErr && f.scoped() { // the error names the destination and its secret
+			e.Gaps[i] = subject + exposure.Unreadable + withheld
+		}
+	}
 	switch {
 	case e.GetKind() == exposure.KindCluster:
 		return true

@@ -3,6 +3,7 @@
 package undo
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,8 @@ type Guide struct {
 	earlier []string
 	// warning is set if the node cannot keep the replaced data.
 	warning string
+	// mismatch is set if other releases or secrets ran on the snapshot that the command restores.
+	mismatch string
 }
 
 // ForChoice returns the guide of a command that only selects another copy of volumes.
@@ -89,19 +92,30 @@ func ForBackup(ctx context.Context, env *command.Env, plan []*controlpb.RestoreV
 
 // ForSnapshot is [ForWrite] for the restore of a snapshot in place.
 func ForSnapshot(ctx context.Context, env *command.Env, node, snapshotID string, names ...string) *Guide {
-	var need int64
+	var (
+		need       int64
+		mismatches []string
+	)
 	for _, name := range names {
-		for _, s := range listSnapshots(ctx, env, name, node).GetSnapshots() {
+		list := listSnapshots(ctx, env, name, node)
+		for _, s := range slices.Concat(list.GetSnapshots(), list.GetReplaced()) {
 			if s.GetId() == snapshotID {
 				need += replaced.RestoreBytes(s)
+				mismatches = append(mismatches, s.GetMismatch())
 			}
 		}
 	}
-	return ForWrite(ctx, env, node, need, names...)
+	g := ForWrite(ctx, env, node, need, names...)
+	g.mismatch = cmp.Or(mismatches...)
+	return g
 }
 
 // Warn prints the warning, if any. A command calls it before its own prompt.
 func (g *Guide) Warn() {
+	if g != nil && g.mismatch != "" {
+		g.env.Warn(command.Printable(g.mismatch))
+		g.mismatch = "" // a later warning about the space must not repeat it
+	}
 	if g != nil && g.warning != "" {
 		g.env.Warn(command.Printable(g.warning))
 	}

@@ -38,6 +38,9 @@ const (
 	bindRemedy  = "move the data to a named volume"
 )
 
+// Unreadable precedes the error of the destination in a gap.
+const Unreadable = " cannot be read: "
+
 // Inventory has the facts about a cluster's data.
 type Inventory struct {
 	Schedule *clusterpb.BackupSchedule
@@ -130,7 +133,7 @@ func (inv Inventory) stateLoss() (_ *backuppb.Loss, gaps []string) {
 	case inv.Schedule == nil:
 		return &backuppb.Loss{Extent: everything}, []string{`there are no scheduled backups: run "muster backup setup s3://BUCKET/PREFIX"`}
 	case inv.DestinationErr != nil:
-		return unreadable(), []string{"the destination cannot be read: " + errtext.Brief(inv.DestinationErr)}
+		return unreadable(), []string{"the destination" + Unreadable + errtext.Brief(inv.DestinationErr)}
 	case inv.StateBackupAt == nil:
 		return &backuppb.Loss{Extent: everything}, []string{"the destination has no backup of the cluster: " + setupRemedy}
 	}

@@ -122,7 +122,7 @@ func (inv Inventory) backupLoss(v Volume, findings []*clusterpb.Finding) (worst 
 	case slices.ContainsFunc(findings, isDamage):
 		return &backuppb.Loss{Extent: unknown, Note: finding.Code(whypb.Cause_CAUSE_BACKUP_CHECK_FAILED)}, ""
 	case v.Err != nil:
-		return unreadable(), "its backups cannot be read: " + errtext.Brief(v.Err)
+		return unreadable(), "its backups" + Unreadable + errtext.Brief(v.Err)
 	}
 	for _, repositories := range v.byCopy() {
 		loss, reason := inv.rankedLoss(v, rank.Copies(rank.Input{

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/manager/api/once"
+	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/manager/internal/volume/copies"
 	"github.com/muster/muster/manager/internal/volume/failover"
 	"github.com/muster/muster/manager/internal/volume/standby"
@@ -150,6 +151,9 @@ func (s *Server) planFailover(ctx context.Context, st *state.State, name string,
 	protections := state.VolumeProtections(st)
 	if slices.ContainsFunc(f.Names, func(member string) bool { return policy.TornCopies(protections[member], f.Round, nil).Standby }) {
 		f.Warnings = append(f.Warnings, "the standby "+policy.NotFrozen)
+	}
+	if mismatch := application.Of(st, f.Names...).MismatchAt("standby", "", f.Round.GetCapturedAt().AsTime()); mismatch != "" {
+		f.Warnings = append(f.Warnings, mismatch)
 	}
 	f.Warnings = append(f.Warnings, f.Objections...)
 	return f, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/manager/internal/volume/protect"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -108,7 +109,20 @@ func (s *Server) ListVolumeSnapshots(ctx context.Context, r *nodepb.ListVolumeSn
 	}
 	resp := s.querySnapshots(ctx, nodes, r.GetName())
 	markHeld(s.Store.State(), resp.GetSnapshots())
+	if r.GetName() != "" {
+		addMismatches(s.Store.State(), r.GetName(), slices.Concat(resp.GetSnapshots(), resp.GetReplaced()))
+	}
 	return resp, ctx.Err()
+}
+
+func addMismatches(st *state.State, name string, list []*nodepb.VolumeSnapshot) {
+	if len(list) == 0 {
+		return
+	}
+	running := application.Of(st, name)
+	for _, v := range list {
+		v.Mismatch = running.MismatchAt("snapshot", v.GetName(), v.GetCreatedAt().AsTime())
+	}
 }
 
 // querySnapshots lists the snapshots that nodes have of a volume, or of all volumes.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -31,6 +32,8 @@ const (
 
 // maxNamed limits the differences in a message.
 const maxNamed = 5
+
+const mismatchText = " does not match its services ("
 
 // Application is the services that mount some volumes, and the other services of their stacks.
 type Application struct {
@@ -146,10 +149,30 @@ func (a Application) Mismatch(b *nodepb.RepositoryBackup) string {
 	if len(b.GetApplication()) == 0 {
 		found = a.changesAfter(b.GetAt().AsTime())
 	}
-	if len(found) == 0 {
+	return describe("backup", found)
+}
+
+func describe(kind string, differences []string) string {
+	if len(differences) == 0 {
 		return ""
 	}
-	return "the backup does not match its services (" + text.List(found, maxNamed) + "): roll those changes back, or repeat them in the data"
+	return "the " + kind + mismatchText + text.List(differences, maxNamed) + "): roll those changes back, or repeat them in the data"
+}
+
+// difference matches an item of a mismatch, with the kind and the name of its object.
+var difference = lazyregexp.New(`(service|secret|config) ([^\s/]+)\S* (is missing|had other settings|had another value|was updated later|ran \S+ instead of [^\s,)]+)`)
+
+// Redact removes the differences of the objects that a user may not read from a text. It leaves other texts as they are.
+func Redact(message string, canRead func(kind, name string) bool) string {
+	if !strings.Contains(message, mismatchText) {
+		return message
+	}
+	return difference().ReplaceAllStringFunc(message, func(item string) string {
+		if parts := difference().FindStringSubmatch(item); !canRead(parts[1], parts[2]) {
+			return "a hidden object has changed"
+		}
+		return item
+	})
 }
 
 func (a Application) differences(then map[string]string) (found []string) {

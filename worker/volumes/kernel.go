@@ -8,8 +8,6 @@ import (
 
 	"github.com/docker/go-units"
 	"golang.org/x/sys/unix"
-
-	"github.com/muster/muster/internal/host/diskspace"
 )
 
 // Kernel provides the host operations that a store needs beyond ordinary file access.
@@ -48,7 +46,7 @@ func checkFree(dir string, required int64) error {
 
 // checkSpace returns ENOSPC if the disk would be nearly full after need more bytes are written.
 func (s *Store) checkSpace(need int64) error {
-	switch disk, err := diskspace.Measure(s.dir); {
+	switch disk, err := s.anonymous.measure(s.dir); {
 	case err != nil:
 		return err
 	case disk.Size > 0 && disk.Available-need < disk.Reserve(s.DiskReserve):

@@ -5,7 +5,10 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/internal/volume/replaced"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -87,8 +90,23 @@ func (s *Store) pressure() int64 {
 	return margin - free
 }
 
-// makeRoom deletes data that earlier restores of volumes have replaced, if only that data keeps their next restore from
-// writing need bytes.
+// stagingSpace returns the space check of a staging copy. Replaced data yields to it, because the node's volumes would
+// otherwise have no backup for a day.
+func (s *Store) stagingSpace() func(need int64) error {
+	var reclaiming sync.Mutex // files are copied concurrently
+	return func(need int64) error {
+		if err := s.checkSpace(need); !errors.Is(err, unix.ENOSPC) {
+			return err
+		}
+		reclaiming.Lock()
+		defer reclaiming.Unlock()
+		s.makeRoom(s.staged(forSnapshot), need)
+		return s.checkSpace(need)
+	}
+}
+
+// makeRoom deletes data that earlier restores of volumes have replaced, if only that data keeps a restore or a staging copy
+// from writing need bytes.
 func (s *Store) makeRoom(names []string, need int64) {
 	s.reclaim(s.replacedOf(names), func() int64 {
 		if free, _, ok := s.room(); ok && need > 0 {

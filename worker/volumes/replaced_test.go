@@ -237,3 +237,30 @@ func TestReplacedDataYieldsSpaceOnlyIfThatHelps(t *testing.T) {
 		n.expectKept("22", "44")
 	})
 }
+
+func TestReplacedDataYieldsToAStagingCopy(t *testing.T) {
+	withStoppedWriter(t, func(n *snapshotNode) {
+		if !lacksReflinks(n.Store.dir) {
+			t.Skip("a staging copy needs no space on this file system")
+		}
+		n.must(n.restore())
+		size := 2 * n.kept()[0].GetSizeBytes()
+		stage := func(free int64) error {
+			n.Store.anonymous.measure = func(string) (diskspace.Usage, error) {
+				freed := size * int64(1-len(n.Store.replacedOf([]string{"data"})))
+				return diskspace.Usage{Size: 1 << 30, Available: n.Store.DiskReserve + free + freed}, nil
+			}
+			c, err := n.Store.capture(t.Context(), []string{"data"}, forBackup, 0)
+			if err == nil {
+				c.Release()
+			}
+			return err
+		}
+		if err := stage(-2 * size); err == nil {
+			t.Error("the staging copy fits on a full disk")
+		}
+		n.expectKept("22")
+		n.must(stage(0))
+		n.expectKept()
+	})
+}

@@ -80,6 +80,9 @@ func (s *Store) checkGrowth(ctx context.Context, names []string, disk diskspace.
 		size += measure(s.named(name).data())
 		staged += measure(s.captureDir(name, forBackup)) + measure(s.captureDir(name, forStandby))
 	}
+	for _, v := range s.replacedOf(s.staged(forSnapshot)) {
+		spare += v.GetSizeBytes()
+	}
 	if size == 0 || need(size, staged) <= spare {
 		return nil
 	}

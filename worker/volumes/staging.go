@@ -71,6 +71,9 @@ func (s *Store) refresh(ctx context.Context, names []string, p purpose, maxPause
 		key := captureKey{name, p}
 		if s.staging[key] == nil {
 			s.staging[key] = s.newMirror(s.named(name), directory(s.captureDir(name, p)))
+			if p == forBackup { // a round can do without its second copy
+				s.staging[key].CheckSpace = s.stagingSpace()
+			}
 		}
 		c.Copies[name] = s.staging[key]
 	}

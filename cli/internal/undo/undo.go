@@ -54,6 +54,7 @@ func ForChoice(ctx context.Context, env *command.Env, names ...string) *Guide {
 func ForWrite(ctx context.Context, env *command.Env, node string, need int64, names ...string) *Guide {
 	g := ForChoice(ctx, env, names...)
 	g.writes, g.node = true, node
+	need += g.stagingGrowth(need)
 	for _, name := range names {
 		list := listSnapshots(ctx, env, name, node)
 		for _, s := range list.GetReplaced() {
@@ -73,6 +74,20 @@ func ForWrite(ctx context.Context, env *command.Env, node string, need int64, na
 		}
 	}
 	return g
+}
+
+// stagingGrowth estimates the bytes that the next backup adds to the staging copies, which displace replaced data too.
+func (g *Guide) stagingGrowth(restored int64) int64 {
+	var staged int64
+	scheduled := false
+	for _, v := range g.views {
+		staged += v.GetBackup().GetLastSuccess().GetSizeBytes()
+		scheduled = scheduled || v.GetProtection().GetBackupSchedule() != ""
+	}
+	if !scheduled {
+		return 0
+	}
+	return max(restored-staged, 0)
 }
 
 // ForBackup is [ForWrite] for the result of a restore's dry run.

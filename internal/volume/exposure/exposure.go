@@ -35,7 +35,7 @@ const (
 	unknown    = backuppb.Loss_EXTENT_UNKNOWN
 
 	setupRemedy = `run "muster backup setup"`
-	bindRemedy  = "move the data to a named volume"
+	bindRemedy  = "move the data to a named volume, or label its writers muster.backup=off"
 )
 
 // Unreadable precedes the error of the destination in a gap.

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/muster/muster/internal/volume/exposure"
+	"github.com/muster/muster/internal/volume/policy"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -17,6 +18,7 @@ import (
 	"github.com/muster/muster/proto/page"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // Each node has nodeTimeout to list its containers, and up to maxQueries nodes are queried concurrently.
@@ -63,18 +65,40 @@ func (s *Server) containersOn(ctx context.Context, n *clusterpb.Node) ([]*contai
 
 // bindRows ignores a stopped container outside a Compose project, which is usually the remainder of a single command.
 func bindRows(node string, containers []*containerspb.Container) (rows []*backuppb.Exposure) {
-	users := make(map[string][]string) // by source
+	users, needed := make(map[string][]string), make(map[string]bool) // by source
 	for _, c := range containers {
 		t := c.GetTask()
 		isInUse := t.GetStatus().GetState() == lifecycle.Running || pod.Main(t.GetSpec()).GetLabels()[composeProjectLabel] != ""
 		for _, source := range spec.WritableBinds(t.GetSpec()) {
 			if c.GetStandalone() != nil && isInUse && exposure.MayHaveData(source) {
 				users[source] = append(users[source], c.GetStandalone().GetName())
+				needed[source] = needed[source] || !optsOut(pod.Main(t.GetSpec()).GetLabels())
 			}
 		}
 	}
 	for _, source := range slices.Sorted(maps.Keys(users)) {
-		rows = append(rows, exposure.OfContainerBind(node, source, slices.Compact(slices.Sorted(slices.Values(users[source])))))
+		row := exposure.OfContainerBind(node, source, slices.Compact(slices.Sorted(slices.Values(users[source]))))
+		if !needed[source] {
+			row.Gaps, row.Unprotected = nil, false
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// optsOut reports whether the labels of a container or a service turn the backups of its bind mounts off.
+func optsOut(labels map[string]string) bool { return policy.IsBackupOff(labels[policy.BackupLabel]) }
+
+// exemptBinds ends the gaps of the bind mounts whose services have all opted out.
+func exemptBinds(st *state.State, rows []*backuppb.Exposure) []*backuppb.Exposure {
+	needsBackup := func(name string) bool {
+		svc, _ := st.ServiceByName(name)
+		return !optsOut(svc.GetSpec().GetLabels()) && !optsOut(pod.Main(svc.GetSpec().GetTask()).GetLabels())
+	}
+	for _, row := range rows {
+		if row.GetKind() == exposure.KindBind && !slices.ContainsFunc(row.GetServices(), needsBackup) {
+			row.Gaps, row.Unprotected = nil, false
+		}
 	}
 	return rows
 }

@@ -37,3 +37,17 @@ func TestBindRows(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestBindMountOptsOutOnlyWithAllItsWriters(t *testing.T) {
+	writer := func(backup string) *containerspb.Container {
+		mounts := []*clusterpb.Mount{{Target: "/d", Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: "/srv/data"}}}}
+		labels := map[string]string{composeProjectLabel: "shop", "muster.backup": backup}
+		task := &clusterpb.Task{Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Labels: labels, Mounts: mounts}}}}
+		return &containerspb.Container{Task: task, Standalone: &standalonepb.Container{Name: "box"}}
+	}
+	for other, want := range map[string]bool{"off": false, "external": false, "": true} {
+		if rows := bindRows("w1", []*containerspb.Container{writer(other), writer("off")}); len(rows) != 1 || rows[0].GetUnprotected() != want {
+			t.Errorf("with %q, the rows are %v", other, rows)
+		}
+	}
+}

@@ -60,7 +60,7 @@ func (s *Server) ListExposures(ctx context.Context, _ *backuppb.ListExposuresReq
 		return nil, err
 	}
 	inv.Findings, inv.Now = found.GetFindings(), time.Now()
-	return &backuppb.ListExposuresResponse{Exposures: append(inv.Rows(), standalone...), Omitted: unprotected.GetOmitted()}, nil
+	return &backuppb.ListExposuresResponse{Exposures: append(exemptBinds(st, inv.Rows()), standalone...), Omitted: unprotected.GetOmitted()}, nil
 }
 
 // readBackups adds the volumes and the content of the destination to an inventory.

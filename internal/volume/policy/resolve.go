@@ -78,3 +78,18 @@ func resolveFailover(p *clusterpb.VolumeProtection, settings map[string]string) 
 	}
 	p.FailoverAfter, p.FailoverMaxAge = nil, nil
 }
+
+// AgeWarning returns a warning if the maximum age blocks some or all automatic failovers, or "". It is not among the
+// problems, which reject a write: earlier releases accept such settings, and did not count the delay.
+func AgeWarning(p *clusterpb.VolumeProtection) string {
+	age, delay, interval := p.GetFailoverMaxAge().AsDuration(), p.GetFailoverAfter().AsDuration(), p.GetStandbyInterval().AsDuration()
+	if p.GetFailoverAfter() == nil || age <= interval || age > delay+interval {
+		return ""
+	}
+	extent := "some automatic failovers"
+	if age <= delay {
+		extent = "every automatic failover"
+	}
+	return fmt.Sprintf("--failover-max-age %s blocks %s, because the age includes the delay of %s and up to %s since the last round: set more than %s",
+		age, extent, delay, interval, delay+interval)
+}

@@ -113,6 +113,10 @@ func (s *Server) withWarnings(v *controlpb.VolumeView, written map[string]string
 	if written[policy.StandbyLabel] != "" || policy.FailsOver(written) {
 		v.Warnings = append(v.Warnings, standby.Warnings(failover.At(s.Store.State(), time.Now()), v.GetVolume().GetId())...)
 	}
+	setsAge := written[policy.FailoverMaxAgeLabel]+written[policy.FailoverAfterLabel]+written[policy.IntervalLabel]+written[policy.StandbyLabel] != ""
+	if age := policy.AgeWarning(v.GetProtection()); setsAge && age != "" {
+		v.Warnings = append(v.Warnings, "volume "+v.GetVolume().GetId()+": "+age)
+	}
 	if st, name, wanted := s.Store.State(), v.GetVolume().GetId(), written[policy.TestServiceLabel]; wanted != "" {
 		if _, _, err := TestedService(st, name, wanted, state.SoleVolumeHolder(st, name)); err != nil {
 			v.Warnings = append(v.Warnings, "volume "+name+": "+err.Error())

@@ -146,6 +146,9 @@ func Warnings(st *state.State, v *clusterpb.VolumeSpec) (warnings []string) {
 	if pause := PauseWarning(st, v.GetName(), p); pause != "" && policy.NeedsCluster(v.GetLabels()) {
 		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), pause))
 	}
+	if age := policy.AgeWarning(p); age != "" {
+		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), age))
+	}
 	for _, problem := range append(p.GetProblems(), policy.TornCopies(p, nil, nil).Warnings()...) {
 		warnings = append(warnings, fmt.Sprintf("volume %s: %s", v.GetName(), problem))
 	}

@@ -169,7 +169,11 @@ func (o failoverOptions) await(ctx context.Context, env *command.Env, g failover
 		}
 	}
 	env.Warn(volumewatch.StandbyUsedUp(g.name))
-	g.undo.Print(ctx)
+	if o.detach {
+		g.undo.PrintPending(moveID)
+	} else {
+		g.undo.Print(ctx)
+	}
 	fmt.Fprintln(env.Out, strings.Join(g.members, "\n"))
 	return nil
 }

@@ -192,12 +192,15 @@ func (g *Guide) Print(ctx context.Context) {
 	}
 }
 
-// PrintPending is [Guide.Print] for a restore that has only started.
+// PrintPending is [Guide.Print] for a restore or a failover that has only started.
 func (g *Guide) PrintPending(restoreID string) {
 	if g == nil {
 		return
 	}
 	g.printChoices(func(_, nodeID string) bool { return nodeID != g.node })
+	if !g.writes {
+		return
+	}
 	for _, name := range g.names {
 		if h := g.holder(name); volume.HasData(h.GetVolume()) {
 			s := &nodepb.VolumeSnapshot{Name: replaced.Name(restoreID), Volume: name, Group: g.names, Hostname: h.GetHostname()}

@@ -45,8 +45,13 @@ func List(check failover.Checker, name string, snapshots []*nodepb.VolumeSnapsho
 func ListWithWrites(
 	check failover.Checker, name string, snapshots []*nodepb.VolumeSnapshot, writes map[string]*timestamppb.Timestamp,
 ) []*controlpb.ListedCopy {
+	return newLister(check, name, snapshots, writes).list
+}
+
+// newLister returns a lister with a complete list.
+func newLister(check failover.Checker, name string, snapshots []*nodepb.VolumeSnapshot, writes map[string]*timestamppb.Timestamp) *lister {
 	st := check.State
-	l := lister{Checker: check, name: name, writes: writes, snapshots: snapshots, candidates: state.VolumeCopies(st, name)}
+	l := &lister{Checker: check, name: name, writes: writes, snapshots: snapshots, candidates: state.VolumeCopies(st, name)}
 	l.volume, _ = st.Volume(name)
 	l.set, _ = state.BackupSet(st, name)
 	for _, c := range l.candidates {
@@ -74,7 +79,7 @@ func ListWithWrites(
 			c.Text += " (" + formatSize(size) + ")"
 		}
 	}
-	return l.list
+	return l
 }
 
 func isAvailable(c *controlpb.ListedCopy) bool {
@@ -102,6 +107,8 @@ type lister struct {
 
 	list  []*controlpb.ListedCopy
 	sizes map[*controlpb.ListedCopy]int64
+	// doubtful has the backups that may have damaged data.
+	doubtful []*controlpb.ListedCopy
 }
 
 func formatSize(bytes int64) string { return units.HumanSizeWithPrecision(float64(bytes), 3) }
@@ -277,6 +284,7 @@ func (l *lister) addBackups() {
 	newest := current.GetStatus().GetLastSuccess()
 	if listed := l.addLast(current, func(b *clusterpb.BackupAttempt, id string) *controlpb.ListedCopy { return l.addBackup(b, "", id) }); listed != nil {
 		l.setSize(listed, newest.GetSizeBytes())
+		l.addGroupDoubt(listed)
 	}
 	var other *clusterpb.BackupSeries
 	for _, series := range l.set.GetSeries() {
@@ -321,6 +329,7 @@ func (l *lister) addLast(series *clusterpb.BackupSeries, add func(b *clusterpb.B
 		return listed
 	}
 	listed.Text += ", which " + string(r.Doubtful.Doubt)
+	l.doubtful = append(l.doubtful, listed)
 	if safest := r.Candidates[0]; safest.ID != last.GetName() && safest.Series == series.GetId() {
 		listed.Command = ""
 		add(&clusterpb.BackupAttempt{Name: safest.ID, At: timestamppb.New(safest.At), SizeBytes: safest.SizeBytes}, safest.ID)

@@ -31,9 +31,10 @@ func Survey(check failover.Checker, names []string, node string) (summary, advic
 			continue
 		}
 		var parts []string
-		for _, c := range List(check, name, nil) {
+		l := newLister(check, name, nil, nil)
+		for _, c := range l.list {
 			if c.GetKind() != kindVolume {
-				parts = append(parts, brief(c, check.Now))
+				parts = append(parts, brief(c, slices.Contains(l.doubtful, c), check.Now))
 			}
 			if c.GetNewest() {
 				best[name] = c
@@ -52,16 +53,16 @@ func Survey(check failover.Checker, names []string, node string) (summary, advic
 	return summary, "If the data does not return, continue with the newest copy, without the later writes: " + text.List(commands(st, best, node), maxSurveyed)
 }
 
-func brief(c *controlpb.ListedCopy, now time.Time) string {
+func brief(c *controlpb.ListedCopy, isDoubtful bool, now time.Time) string {
 	s := strings.TrimSuffix(strings.ToLower(strings.TrimPrefix(c.GetKind().String(), "KIND_"))+" on "+c.GetHostname(), " on ")
 	s += fmt.Sprintf(", %s old", age(c.GetAt(), now))
 	switch {
+	case isDoubtful:
+		s += ", doubtful"
 	case c.GetNewest():
 		s += ", newest"
 	case c.GetUnreachable():
 		s += ", down"
-	case c.GetCommand() == "":
-		s += ", doubtful"
 	}
 	return s
 }

@@ -19,7 +19,8 @@ func newBackupsAcceptCommand(env *command.Env) *cobra.Command {
 		Use:   "accept VOLUME [VOLUME...]",
 		Short: "Accept that a volume has become empty or far smaller",
 		Long: "If a backup is empty or far smaller than an earlier one, the earlier one is held, and a finding reports it. " +
-			"Accept the change if it was intended. The finding ends, and retention applies to the held backups again after the next backup.",
+			"Accept the change if it was intended. The finding ends, and retention applies to the held backups again after the next backup.\n\n" +
+			"The command also dismisses the failures of backup tests that you have since changed or turned off. The newest backup is then no longer doubtful.",
 		Args: command.MinArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			for _, name := range args {
@@ -36,8 +37,11 @@ func acceptBackups(ctx context.Context, env *command.Env, name string) error {
 		found := false
 		for err == nil {
 			var r *backuppb.AcceptVolumeBackupsResponse
-			if r, err = stream.Recv(); err == nil {
-				found = true
+			r, err = stream.Recv()
+			found = found || err == nil
+			if r.GetDismissedFailures() > 0 {
+				fmt.Fprintf(env.Out, "Dismissed the failures of the former tests of volume %s.\n", name)
+			} else if err == nil {
 				fmt.Fprintf(env.Out, "Accepted for volume %s: %s.\n", name, command.Printable(retention.Describe(r.GetDrop())))
 			}
 		}

@@ -53,15 +53,23 @@ func runBackupTest(ctx context.Context, env *command.Env, api backuppb.BackupTes
 		case err != nil:
 			return errors.Join(append(failures, err)...)
 		case t.GetErr() != "":
+			printCommand(env.Err, t)
 			printOutput(env.Err, t)
 			failures = append(failures, fmt.Errorf("the backup of volume %s failed its test: %s", name, t.GetErr()))
 		case quiet:
 		case t != nil:
+			printCommand(env.Err, t)
 			printOutput(env.Out, t)
 			fmt.Fprintf(env.Out, "Backup %.8s of volume %s, taken at %s, passed its test.\n", t.GetBackupIds()[name], name, t.GetCapturedAt().AsTime().Format(time.RFC3339))
 		default:
 			fmt.Fprintln(env.Err, command.Printable(r.GetMessage()))
 		}
+	}
+}
+
+func printCommand(w io.Writer, t *clusterpb.BackupTest) {
+	if t.GetCommand() != "" {
+		fmt.Fprintln(w, "Test: "+command.Printable(t.GetCommand()))
 	}
 }
 

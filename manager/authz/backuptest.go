@@ -85,6 +85,10 @@ func (f filter) backupTestStatus(status *clusterpb.BackupTestStatus) *clusterpb.
 	}
 	status = proto.CloneOf(status)
 	tests := []*clusterpb.BackupTest{status.GetPassed(), status.GetFailed(), status.GetBlocked(), status.GetRunning()}
+	tests = append(tests, status.GetOtherFailures()...)
+	if status != nil {
+		keep(&status.DismissedVolumes, func(name string) bool { return f.volume(access.ReadVolume, name) == nil })
+	}
 	for _, t := range slices.DeleteFunc(tests, func(t *clusterpb.BackupTest) bool { return t == nil }) {
 		maps.DeleteFunc(t.GetBackupIds(), func(name, _ string) bool { return f.volume(access.ReadVolume, name) != nil })
 		if t.GetService() == "" || f.canReadTestOutput(t) {

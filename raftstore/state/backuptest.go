@@ -16,7 +16,7 @@ func VolumeBackupTest(s *State, name string) (worst *clusterpb.BackupTestStatus)
 	}
 	for i, c := range VolumeCopies(s, name) {
 		switch t := BackupSeriesOf(b, c).GetTest(); {
-		case t.GetFailed() != nil:
+		case t.GetFailed() != nil || len(t.GetOtherFailures()) > 0:
 			return t
 		case i == 0 || t.GetPassed().GetAt().GetSeconds() < worst.GetPassed().GetAt().GetSeconds():
 			worst = t
@@ -48,7 +48,7 @@ func testedBackups(s *State, name string, test func(*clusterpb.BackupTestStatus)
 }
 
 func shiftBackupTests(status *clusterpb.BackupTestStatus, by time.Duration) {
-	for _, t := range []*clusterpb.BackupTest{status.GetPassed(), status.GetFailed(), status.GetBlocked(), status.GetRunning()} {
+	for _, t := range append([]*clusterpb.BackupTest{status.GetPassed(), status.GetFailed(), status.GetBlocked(), status.GetRunning()}, status.GetOtherFailures()...) {
 		if t != nil {
 			shiftBack(by, &t.At)
 		}

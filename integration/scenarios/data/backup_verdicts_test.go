@@ -141,3 +141,34 @@ func TestFirstFailedTestOutlastsTheRetention(t *testing.T) {
 		o.muster("volume backups restore -f data", 1, "follows a backup that failed its test")
 	})
 }
+
+func TestOnlyTheSameTestOrAUserEndsAFailure(t *testing.T) {
+	for name, ending := range map[string][]string{
+		"the same test": {"volume update --backup-test query data", "volume backups test data", "volume update --backup-test ready data"},
+		"a dismissal":   {"volume backups accept data"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFailedTest(t, func(o *restoreOperator, _ string) {
+				failed := o.newestBackup()
+				o.Script("redis", executortest.Behaviour{})
+				o.do("volume update --backup-test off data")
+				o.muster("volume backups accept data", 1, "first run .muster volume backups create data")
+				o.backUpLater("data")
+				o.output("findings --format json", 0, "backup-test-failed.*backups accept data")
+				o.do("volume update --backup-test ready data")
+				o.output("volume backups test data", 0, "Test: ready")
+				o.output("findings --format json", 0, failed+" of volume data failed an earlier test")
+				o.output("volume inspect --pretty data", 0, failed+" failed the test: query")
+				o.output("backup status --exit-code", 1, "follows a backup that failed its test")
+
+				o.do(ending...)
+				o.AwaitFindings("")
+				o.backUpLater("data")
+				o.output("backup status --exit-code", 0, "")
+				o.muster("backup restore --dry-run data", 0, failed+"[^\n]*failed its test")
+				o.loseAll()
+				o.restoreCluster("--remove-unreachable bucket", 0, "")
+			})
+		})
+	}
+}

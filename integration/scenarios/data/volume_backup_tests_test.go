@@ -85,6 +85,8 @@ func TestBackupTestVerdicts(t *testing.T) {
 		o.expect("volume backups test data", 1, "failed its test: the service stopped: exit status 1")
 		o.Script("redis", executortest.Behaviour{})
 		o.do("volume backups test data")
+		o.AwaitFindings("backup-test-failed:data") // the failure of the command "broken"
+		o.do("volume backups create data", "volume backups accept data")
 		o.AwaitFindings("")
 		o.expectNoScratch()
 		if now := o.Tasks("db"); len(now) != 1 || now[0].GetVersion() != live[0].GetVersion() {

@@ -109,6 +109,8 @@ const (
 	RequestHistories = Gate(format.Seventh) // every proxy reports the latest requests of its routes
 	AffectedParts    = Gate(format.Seventh) // a receiver is notified of each new part of an open finding
 
+	NamedVerdicts = Gate(format.Seventh) // the failure of a backup test outlasts the verdicts of other tests
+
 	LostRestores = Gate(format.Seventh) // a user's restore that ends when the lost data returns
 
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks

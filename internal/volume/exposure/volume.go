@@ -173,7 +173,8 @@ func (inv Inventory) rankedLoss(v Volume, r rank.Ranking) (_ *backuppb.Loss, gap
 	switch newest.Doubt {
 	case rank.FailedTest, rank.AfterFailure:
 		note = finding.Code(whypb.Cause_CAUSE_BACKUP_TEST_FAILED)
-		remedy = fmt.Sprintf(`if the data is intact, %s and "muster volume backups test %s"`, create, v.name())
+		remedy = fmt.Sprintf(`if the data is intact, %s and "muster volume backups test %s", or "muster volume backups accept %[2]s" `+
+			`if that test was changed or turned off`, create, v.name())
 	case rank.AfterHold:
 		remedy = fmt.Sprintf(`if the data is intact, remove the held snapshots in "muster volume snapshot ls %s", and %s`, v.name(), create)
 	case rank.Shrunk:

@@ -18,11 +18,15 @@ const (
 	Accepted   = nodepb.BackupMark_KIND_ACCEPTED
 	Superseded = nodepb.BackupMark_KIND_SUPERSEDED
 	Restored   = nodepb.BackupMark_KIND_RESTORED
+	Dismissed  = nodepb.BackupMark_KIND_DISMISSED
 )
 
 // TestTopic returns the topic of a test's verdicts. Its arguments are digests of the tested volume's name and of the
 // test's settings. The topics of earlier releases have only the former.
 func TestTopic(volume, settings string) string { return volume + "_" + settings }
+
+// DismissalTopic returns the topic of the [Dismissed] marks for the tests of a volume, which is a digest.
+func DismissalTopic(volume string) string { return TestTopic(volume, "dismissed") }
 
 // testedVolume returns the first part of a verdict's topic.
 func testedVolume(m *nodepb.BackupMark) string {
@@ -80,22 +84,48 @@ func LastPassed(backups []*nodepb.RepositoryBackup) map[string]*nodepb.Repositor
 	return last
 }
 
-// Failing reports whether a test has failed on b, or on an earlier backup of its series unless a test of the same
-// volume has passed on a later one. backups is ordered by time.
+// Failing reports whether a test has failed on b, or on an earlier backup of its series unless that failure has ended.
+// backups is ordered by time.
 func Failing(backups []*nodepb.RepositoryBackup, b *nodepb.RepositoryBackup) bool {
-	failing := make(map[string]bool) // by tested volume
+	return len(Failures(backups, b)) > 0
+}
+
+// Failures returns the number of tests that make b [Failing], by the digest of the tested volume. A failure ends with a later
+// verdict of the same test, or with a dismissal. A mark that does not name the failed test ends with any later verdict.
+func Failures(backups []*nodepb.RepositoryBackup, b *nodepb.RepositoryBackup) map[string]int {
+	failing := make(map[string]string) // the tested volume, by topic
 	for _, other := range backups[:slices.Index(backups, b)+1] {
 		if other.GetSeries() != b.GetSeries() {
 			continue
 		}
 		for _, m := range other.GetMarks() {
-			delete(failing, testedVolume(m))
+			if m.GetKind() != Dismissed {
+				delete(failing, m.GetTopic())
+				delete(failing, testedVolume(m))
+			}
 		}
 		for _, m := range other.GetMarks() {
-			if m.GetKind() == Failed || m.GetKind() == Held && other != b {
-				failing[testedVolume(m)] = true
+			switch {
+			case isDismissed(m, other, b):
+			case m.GetKind() == Failed:
+				failing[m.GetTopic()] = testedVolume(m)
+			case m.GetKind() == Held && other != b:
+				failing[testedVolume(m)] = testedVolume(m)
 			}
 		}
 	}
-	return len(failing) > 0
+	counts := make(map[string]int)
+	for _, volume := range failing {
+		counts[volume]++
+	}
+	return counts
+}
+
+// isDismissed reports whether a dismissal separates a verdict on an earlier backup from b.
+func isDismissed(verdict *nodepb.BackupMark, earlier, b *nodepb.RepositoryBackup) bool {
+	return slices.ContainsFunc(b.GetMarks(), func(m *nodepb.BackupMark) bool {
+		from := m.GetAt().AsTime()
+		isBetween := earlier.GetAt().AsTime().Before(from) && !b.GetAt().AsTime().Before(from)
+		return m.GetKind() == Dismissed && testedVolume(m) == testedVolume(verdict) && isBetween
+	})
 }

@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"strings"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -28,6 +30,16 @@ func disablesTest(value string) bool {
 // SameTest reports whether two sets of labels run the same command in the same service.
 func SameTest(a, b map[string]string) bool {
 	return Tested(a) == Tested(b) && a[TestLabel] == b[TestLabel] && a[TestServiceLabel] == b[TestServiceLabel]
+}
+
+// TestSettings returns the value of BackupTest.settings for a test that starts under a policy.
+func TestSettings(p *clusterpb.VolumeProtection) string {
+	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(p.GetBackupTestService()+" "+p.GetBackupTestCommand())))
+}
+
+// Repeats reports whether a policy schedules the test t.
+func Repeats(p *clusterpb.VolumeProtection, t *clusterpb.BackupTest) bool {
+	return p.GetBackupTest() && t.GetSettings() == TestSettings(p)
 }
 
 func setTest(p *clusterpb.VolumeProtection, value string) error {

@@ -51,6 +51,8 @@ func (o *operator) restoreAfterFailedTest() {
 	}
 	o.succeeded(o.musterOn(h, "swarm leave --force"))
 	o.cluster.StopGracefully(h.Node)
+	o.must("volume backups create data")
+	o.must("volume backups accept data")
 	o.must("volume backups test -q data")
 }
 

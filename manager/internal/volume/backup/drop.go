@@ -113,7 +113,14 @@ func (s *Scheduler) AcceptVolumeBackups(r *backuppb.AcceptVolumeBackupsRequest, 
 	for ; err == nil && len(drops) > 0; drops = drops[1:] {
 		err = out.Send(&backuppb.AcceptVolumeBackupsResponse{Drop: drops[0]})
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	dismissed, err := s.dismissFailures(ctx, inv, name, list)
+	if err != nil || dismissed == 0 {
+		return err
+	}
+	return out.Send(&backuppb.AcceptVolumeBackupsResponse{DismissedFailures: uint32(dismissed)})
 }
 
 // dropFindings reports the drops of a volume's current copies, even if the volume has no schedule.

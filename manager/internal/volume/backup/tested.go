@@ -3,11 +3,15 @@ package backup
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/mark"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/retention"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -36,8 +40,8 @@ func addTestResults(st *state.State, found []*backuppb.VolumeBackup, overview bo
 	}
 }
 
-// keepTested adds the state's marks to a list, and keeps the last backup of each series to pass a test. If none has
-// passed, it keeps the last one to fail, which is then the only evidence against the later backups.
+// keepTested adds the state's marks to a list, and keeps the last backup of each series to pass a test. It also keeps
+// the last one to fail, if that is the only evidence against the later backups.
 func keepTested(st *state.State, name string, list []*nodepb.RepositoryBackup, kept retention.Kept) {
 	mark.Attach(list, repository.Marks(st)[name])
 	recorded, passed := state.PassedBackups(st, name), mark.LastPassed(list)
@@ -50,11 +54,78 @@ func keepTested(st *state.State, name string, list []*nodepb.RepositoryBackup, k
 			failed[b.GetSeries()] = b.GetId()
 		}
 	}
-	for _, id := range failed {
+	for _, id := range append(slices.Collect(maps.Values(failed)), otherFailures(st, name)...) {
 		if kept[id] == nil {
 			kept[id] = []retention.Reason{retention.Failed}
 		}
 	}
+}
+
+// otherFailures returns the IDs of a volume's backups whose failure has outlasted the verdict of another test.
+func otherFailures(st *state.State, name string) (ids []string) {
+	for set := range state.BackupSets(st) {
+		for _, series := range set.GetSeries() {
+			for _, t := range series.GetTest().GetOtherFailures() {
+				if id := t.GetBackupIds()[name]; id != "" {
+					ids = append(ids, id)
+				}
+			}
+		}
+	}
+	return ids
+}
+
+// dismissFailures ends the failures of the tests that a volume no longer has, from its newest backup on, and returns their
+// number. It dismisses nothing while the volume's own test fails.
+func (s *Scheduler) dismissFailures(ctx context.Context, inv *inventory, name string, list []*nodepb.RepositoryBackup) (count int, _ error) {
+	mark.Attach(list, repository.Marks(inv.st)[name])
+	set, _ := state.BackupSet(inv.st, name)
+	for _, m := range inv.sources[name] {
+		tests, newest := m.series(inv.st).GetTest(), inv.history(set, m, list).Newest()
+		recorded := append([]*clusterpb.BackupTest{tests.GetFailed()}, tests.GetOtherFailures()...)
+		recorded = slices.DeleteFunc(recorded, func(t *clusterpb.BackupTest) bool { return t == nil })
+		if newest == nil || slices.ContainsFunc(recorded, func(t *clusterpb.BackupTest) bool { return policy.Repeats(m.policy, t) }) {
+			continue
+		}
+		failures := max(len(recorded), min(mark.Failures(list, newest)[repository.Digest(name)], 1))
+		if failures == 0 {
+			continue
+		}
+		if err := s.dismiss(ctx, inv.st, name, m.copy, newest); err != nil {
+			return count, err
+		}
+		count += failures
+	}
+	return count, nil
+}
+
+// dismiss records the dismissal of a copy's failed tests. The failed backups keep their verdicts at the destination.
+func (s *Scheduler) dismiss(ctx context.Context, st *state.State, name string, c *clusterpb.VolumeCopy, newest *nodepb.RepositoryBackup) error {
+	if err := feature.NamedVerdicts.Require(st.Cluster(), "dismissing a failed backup test"); err != nil {
+		return err
+	}
+	if mark.Find(newest, mark.Failed) != nil {
+		return errtext.Preconditionf(`the newest backup of volume %s has failed a test: first run "muster volume backups create %[1]s"`, name)
+	}
+	members := slices.Compact(slices.Sorted(slices.Values(append([]string{name}, newest.GetGroup()...))))
+	storeMarks := func() (err error) {
+		for _, member := range members {
+			err = cmp.Or(err, s.nodes.StoreMarks(ctx, s.cfg.Store.State(), s.cfg.Self, member))
+		}
+		return err
+	}
+	if err := storeMarks(); err != nil {
+		return err
+	}
+	err := s.update(ctx, st, name, func(set *clusterpb.BackupSet) {
+		if series := state.BackupSeriesOf(set, c); series != nil {
+			series.Test = cmp.Or(series.GetTest(), new(clusterpb.BackupTestStatus))
+			series.Test.Failed, series.Test.OtherFailures = nil, nil
+			series.Test.DismissedAt, series.Test.DismissedVolumes = newest.GetAt(), members
+		}
+	})
+	_ = storeMarks() // a job repeats it after an error
+	return err
 }
 
 // unlinkPassed removes deleted backups from a volume's passed tests, so that no finding recommends them.

@@ -24,14 +24,22 @@ func Marks(st *state.State) map[string][]*nodepb.BackupMark {
 	}
 	for set := range state.BackupSets(st) {
 		topic := func(t *clusterpb.BackupTest) string { return mark.TestTopic(Digest(set.GetName()), t.GetSettings()) }
+		addVerdict := func(kind nodepb.BackupMark_Kind, t *clusterpb.BackupTest) {
+			for name, id := range t.GetBackupIds() {
+				add(name, kind, id, topic(t), t.GetAt())
+			}
+		}
 		for _, series := range set.GetSeries() {
 			passed, failed := series.GetTest().GetPassed(), series.GetTest().GetFailed()
-			for name, id := range passed.GetBackupIds() {
-				add(name, mark.Passed, id, topic(passed), passed.GetAt())
-			}
-			for name, id := range failed.GetBackupIds() {
-				add(name, mark.Failed, id, topic(failed), failed.GetAt())
+			addVerdict(mark.Passed, passed)
+			for name := range failed.GetBackupIds() {
 				add(name, mark.Held, doubt.LastPassed(name, series.GetTest()), topic(passed), passed.GetAt())
+			}
+			for _, t := range append([]*clusterpb.BackupTest{failed}, series.GetTest().GetOtherFailures()...) {
+				addVerdict(mark.Failed, t)
+			}
+			for name, id := range dismissedSeries(st, set, series) {
+				add(name, mark.Dismissed, id, mark.DismissalTopic(Digest(set.GetName())), series.GetTest().GetDismissedAt())
 			}
 			add(set.GetName(), mark.Accepted, series.GetId(), "size", series.GetAcceptedAt())
 		}
@@ -47,6 +55,21 @@ func Marks(st *state.State) map[string][]*nodepb.BackupMark {
 		}
 	}
 	return marks
+}
+
+// dismissedSeries returns the IDs of the series that the dismissal of a series' failed tests covers, by volume name.
+func dismissedSeries(st *state.State, set *clusterpb.BackupSet, tested *clusterpb.BackupSeries) map[string]string {
+	ids := make(map[string]string)
+	for _, name := range tested.GetTest().GetDismissedVolumes() {
+		member, _ := state.BackupSet(st, name)
+		for _, series := range member.GetSeries() {
+			existed := !series.GetCreatedAt().AsTime().After(tested.GetTest().GetDismissedAt().AsTime())
+			if series == tested || name != set.GetName() && series.GetNodeId() == tested.GetNodeId() && existed {
+				ids[name] = series.GetId()
+			}
+		}
+	}
+	return ids
 }
 
 // restoredSeries returns the series of the copy that a volume's last restore has created, or nil.

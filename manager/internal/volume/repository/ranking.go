@@ -36,7 +36,7 @@ func Recorded(st *state.State, set *clusterpb.BackupSet, series *clusterpb.Backu
 	}
 	add(series, last)
 	add(series, series.GetDrop().GetBefore())
-	for _, t := range []*clusterpb.BackupTest{series.GetTest().GetPassed(), series.GetTest().GetFailed()} {
+	for _, t := range append([]*clusterpb.BackupTest{series.GetTest().GetPassed(), series.GetTest().GetFailed()}, series.GetTest().GetOtherFailures()...) {
 		add(series, &clusterpb.BackupAttempt{Name: t.GetBackupIds()[set.GetName()], At: t.GetCapturedAt()})
 	}
 	for _, other := range set.GetSeries() {

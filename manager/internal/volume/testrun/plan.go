@@ -2,12 +2,12 @@ package testrun
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -22,6 +22,8 @@ const (
 	// initialPeriod is the age up to which a new volume's backup is not tested unless a user requests it. The schedule
 	// backs up a volume as soon as it exists, which is before its service has stored anything.
 	initialPeriod = 10 * time.Second
+	// maxOtherFailures limits BackupTestStatus.other_failures. The destination keeps the older ones.
+	maxOtherFailures = 8
 )
 
 // subject is a current copy of a volume that has a backup.
@@ -62,9 +64,7 @@ func allSubjects(st *state.State) (subjects []subject) {
 }
 
 // settings returns the value of BackupTest.settings for a test that starts now.
-func (s subject) settings() string {
-	return fmt.Sprintf("%.8x", sha256.Sum256([]byte(s.policy.GetBackupTestService()+" "+s.policy.GetBackupTestCommand())))
-}
+func (s subject) settings() string { return policy.TestSettings(s.policy) }
 
 // verdict returns the last test that has passed or failed, or nil.
 func (s subject) verdict() *clusterpb.BackupTest {
@@ -96,6 +96,9 @@ func (s subject) due() (_ time.Time, ok bool) {
 // record adds a test that has ended to a status. A test that could not run leaves the last verdict.
 func record(status *clusterpb.BackupTestStatus, t *clusterpb.BackupTest, blocked bool) {
 	status.Running = nil
+	if !blocked {
+		carryFailures(status, t)
+	}
 	switch {
 	case blocked:
 		status.Blocked, status.BlockedCount = t, status.GetBlockedCount()+1
@@ -103,5 +106,22 @@ func record(status *clusterpb.BackupTestStatus, t *clusterpb.BackupTest, blocked
 		status.Failed, status.Blocked, status.BlockedCount = t, nil, 0
 	default:
 		status.Passed, status.Failed, status.Blocked, status.BlockedCount = t, nil, nil, 0
+	}
+}
+
+// carryFailures keeps the failures of other tests before a verdict replaces the last one. The pass that ends the last
+// failure is recorded as a dismissal, because its backup may expire before the failed one.
+func carryFailures(status *clusterpb.BackupTestStatus, t *clusterpb.BackupTest) {
+	failures := status.GetOtherFailures()
+	if last := status.GetFailed(); last != nil {
+		failures = append(failures, &clusterpb.BackupTest{
+			At: last.GetAt(), BackupIds: last.GetBackupIds(), CapturedAt: last.GetCapturedAt(), Settings: last.GetSettings(), Command: last.GetCommand(),
+		})
+	}
+	hadFailures := len(failures) > 0
+	failures = slices.DeleteFunc(failures, func(f *clusterpb.BackupTest) bool { return f.GetSettings() == t.GetSettings() })
+	status.OtherFailures = failures[max(0, len(failures)-maxOtherFailures):]
+	if hadFailures && len(failures) == 0 && t.GetErr() == "" {
+		status.DismissedAt, status.DismissedVolumes = t.GetCapturedAt(), slices.Sorted(maps.Keys(t.GetBackupIds()))
 	}
 }

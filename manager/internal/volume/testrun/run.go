@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/mark"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/scratch"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -39,7 +40,7 @@ const (
 
 // test runs and records a test. blocked is true if it could not run. An error means that nothing was recorded.
 func (s *Tester) test(ctx context.Context, st *state.State, sub subject, progress func(string)) (t *clusterpb.BackupTest, blocked bool, _ error) {
-	t = &clusterpb.BackupTest{Settings: sub.settings()}
+	t = &clusterpb.BackupTest{Settings: sub.settings(), Command: text.Clean(cmp.Or(sub.policy.GetBackupTestCommand(), policy.Ready), maxQuoted)}
 	if err := s.run(ctx, st, sub, t, progress); err != nil {
 		t.Err, blocked = errtext.Brief(err), !errdefs.IsDataLoss(err)
 	}
@@ -104,15 +105,16 @@ func (s *Tester) run(ctx context.Context, st *state.State, sub subject, t *clust
 	return first
 }
 
-// keepFailure stores the failure of another test of a capture at the destination, because the state has only the latest
-// verdict.
+// keepFailure stores the failure of another test of a capture at the destination, because a state before format 7 has
+// only the latest verdict.
 func (s *Tester) keepFailure(ctx context.Context, st *state.State, sub subject, capture map[string]*nodepb.RepositoryBackup, progress func(string)) error {
 	topic := mark.TestTopic(repository.Digest(sub.name), sub.settings())
 	isOtherFailure := func(m *nodepb.BackupMark) bool { return m.GetKind() == mark.Failed && m.GetTopic() != topic }
 	if !slices.ContainsFunc(capture[sub.name].GetMarks(), isOtherFailure) {
 		return nil
 	}
-	progress(fmt.Sprintf(`this backup has failed another test, and stays doubtful: to test a new one, first run "muster volume backups create %s"`, sub.name))
+	progress(fmt.Sprintf(`this backup has failed another test, and stays doubtful: if that test was wrong, run "muster volume backups create %s" `+
+		`and "muster volume backups accept %[1]s"`, sub.name))
 	for name := range capture {
 		if err := s.nodes.StoreMarks(ctx, st, s.cfg.Store.ID(), name); err != nil {
 			return err

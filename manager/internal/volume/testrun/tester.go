@@ -24,6 +24,7 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/format"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
@@ -183,7 +184,7 @@ func (s *Tester) update(ctx context.Context, sub subject, edit func(*clusterpb.B
 				edit(series.GetTest())
 			}
 		}
-		if proto.Equal(old, set) {
+		if set = format.Strip(s.cfg.Store.State().Cluster(), set); proto.Equal(old, set) {
 			return nil
 		}
 		if err := s.cfg.Store.Propose(ctx, state.PutBackupSet(set)); !errdefs.IsConflict(err) {

@@ -23,6 +23,7 @@ type routeProxy struct {
 	*proxy.Feed
 	process *onDemand
 	hosts   *routeHosts
+	socket  string
 }
 
 // routeHosts has the newest hosts that the worker has sent to the proxy.
@@ -33,6 +34,9 @@ func (p *routeProxy) Set(hosts sharded.Map[*dispatchpb.MeshHost], excluded []str
 	p.hosts.Store(&hosts)
 	p.Feed.Set(hosts, excluded, index)
 }
+
+// ControlSocket returns the path at which a manager takes the connections of the API over HTTPS.
+func (p *routeProxy) ControlSocket() string { return p.socket }
 
 func proxySocket(cfg Config) string { return filepath.Join(cfg.RunDir, "proxy", "proxy.sock") }
 
@@ -49,6 +53,7 @@ func accessLog(cfg Config) string {
 func newRouteProxy(r *runtime) *routeProxy {
 	cfg, log, p := r.cfg, r.log.With("part", "proxy"), &routeProxy{hosts: &r.routeHosts}
 	socket := proxySocket(cfg)
+	p.socket = socket
 	p.Feed = proxy.NewFeed(proxy.FeedConfig{Socket: socket, Demand: func(needed bool) { p.process.serve(needed) }, Wake: r.wake, Log: log})
 	p.process = newOnDemand(supervise.Config{
 		Name: "proxy",

@@ -23,6 +23,9 @@ func (s *settings) addFlags(fs *pflag.FlagSet) {
 	s.addTrustedProxyFlag(fs)
 	s.addDashboardRouteFlag(fs)
 	s.addACMEFlags(fs)
+	flags.Switch(fs, "api-over-https", "", "also accept users' connections on port 443 of the managers, while the cluster has a route", func(on bool) {
+		*s = append(*s, func(c *clusterpb.ClusterSpec) { c.ApiOverHttps = on })
+	})
 	flags.Switch(fs, "auto-promote", "", "replace a dead manager with a worker that has the node label "+role.SpareLabel+"="+role.SpareValue,
 		func(on bool) {
 			*s = append(*s, func(c *clusterpb.ClusterSpec) { c.AutoPromote = on })

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/quota"
 	"github.com/muster/muster/internal/repeat"
+	"github.com/muster/muster/internal/route/apitunnel"
 	"github.com/muster/muster/internal/wait"
 )
 
@@ -209,6 +210,9 @@ func (l *Listener) handOver(ctx context.Context, conn *trackedConn) error {
 func (l *Listener) listenerFor(ctx context.Context, state tls.ConnectionState, conn *trackedConn) (p *protocolListener, protocol string, err error) {
 	protocol = state.NegotiatedProtocol
 	credentialID, hasKey := mtls.UserKey(state)
+	if isNode := !hasKey && len(state.PeerCertificates) > 0; isNode && apitunnel.IsRelayed(conn.Conn) {
+		return nil, protocol, errors.New("nodes must connect to the control port, not to the HTTPS port")
+	}
 	if hasKey && l.users != nil {
 		if isUser, err := l.users.admit(ctx, credentialID, conn); isUser {
 			return l.users.protocolListener, protocol, err

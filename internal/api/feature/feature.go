@@ -99,6 +99,9 @@ const (
 
 	OrderedDeploys = Gate(format.Seventh) // prerequisites and image groups
 
+	RevisionAuthors = Gate(format.Seventh)
+	APIOverHTTPS    = Gate(format.Seventh)
+
 	KeptBuilds = Gate(format.Seventh) // a tag's record lists the stacks that were rolled back from its image
 
 	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task

@@ -31,6 +31,9 @@ func Check(st, after *state.State, change *raftpb.Change) error {
 	if err := checkDashboard(st, change.GetPutClusterSpec().GetSpec().GetDashboardRoute()); err != nil {
 		return err
 	}
+	if change.GetPutClusterSpec().GetSpec().GetApiOverHttps() && !feature.APIOverHTTPS.In(st.Cluster()) {
+		return feature.APIOverHTTPS.Require(st.Cluster(), "the API over HTTPS")
+	}
 	routes := writtenRoutes(st, change)
 	logins := writtenLogins(st, change)
 	if err := checkACME(st, after, change); err != nil || after == nil || len(routes)+len(logins) == 0 {

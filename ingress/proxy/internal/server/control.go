@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/route/apitunnel"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 	trafficpb "github.com/muster/muster/proto/traffic/v1"
@@ -34,6 +35,7 @@ func (c *control) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc(PathHosts, c.update)
 	mux.HandleFunc(PathHealth, c.health)
+	mux.HandleFunc(apitunnel.Path, c.tunnel)
 	mux.Handle(PathTraffic, c.history)
 	mux.HandleFunc(PathWaiting, func(w http.ResponseWriter, r *http.Request) { respond(w, c.handler.waiting.next(r.Context())) })
 	mux.HandleFunc(PathStats, func(w http.ResponseWriter, _ *http.Request) { respond(w, c.handler.table.Load().stats()) })

@@ -98,6 +98,9 @@ func withFront(ctx context.Context, conn net.Conn) context.Context {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
+	if recorded, ok := conn.(*helloConn); ok {
+		conn = recorded.Conn
+	}
 	if front, ok := conn.(frontConn); ok {
 		return context.WithValue(ctx, frontKey{}, front)
 	}

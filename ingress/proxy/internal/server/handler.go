@@ -42,6 +42,8 @@ type handler struct {
 	outside http.RoundTripper
 	// nameless returns the certificate for clients that send no server name.
 	nameless func() (*tls.Certificate, error)
+	// apiClients passes connections for the control API to the daemon's pending request.
+	apiClients chan apiClient
 	// The last times at which the daemon withdrew the node, and a request got no connection.
 	withdrawnAt, dialFailedAt atomic.Pointer[time.Time]
 }
@@ -50,6 +52,7 @@ func newHandler(access, log *slog.Logger) *handler {
 	h := &handler{access: access, log: log, samples: newSamples(), waiting: waiters{added: wait.NewSignal(), count: make(map[string]int)}}
 	h.buckets, h.outside, h.nameless = newBuckets(), newOutsideTransport(), sync.OnceValues(namelessCertificate)
 	h.hashing = semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2)))
+	h.apiClients = make(chan apiClient)
 	h.table.Store(newTable())
 	return h
 }

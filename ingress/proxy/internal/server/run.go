@@ -149,7 +149,7 @@ func (p *port) open(ctx context.Context, h *handler) error {
 // serve returns when the server is closed. net/http retries if Accept fails for lack of resources.
 func (p *port) serve(l net.Listener) {
 	if p.server.TLSConfig != nil {
-		_ = p.server.ServeTLS(l, "", "")
+		_ = p.server.ServeTLS(helloListener{l}, "", "")
 	} else {
 		_ = p.server.Serve(l)
 	}

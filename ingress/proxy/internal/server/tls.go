@@ -26,7 +26,10 @@ const (
 var errNoChallenge = errors.New("no ACME challenge is pending for this server name")
 
 func (h *handler) tlsConfig() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1", challengeProtocol}, GetCertificate: h.certificate}
+	return &tls.Config{
+		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1", challengeProtocol},
+		GetConfigForClient: h.divert, GetCertificate: h.certificate,
+	}
 }
 
 // certificate returns the certificate for a handshake. If there is none, crypto/tls sends the alert "unrecognized name".

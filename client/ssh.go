@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
 
 	"google.golang.org/grpc"
@@ -31,6 +32,7 @@ func connectSSH(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 		best *grpc.ClientConn
 		used endpoint.Endpoint
 	)
+	c.Hosts = managersFirst(c)
 	for i, host := range c.Hosts {
 		conn, err := dialSSH(ctx, cfg, host, i < len(c.Hosts)-1)
 		if err != nil {
@@ -59,6 +61,20 @@ func connectSSH(ctx context.Context, cfg Config, c contexts.Context) (*grpc.Clie
 		fmt.Fprintf(cfg.notices(), "muster: using %s: %s\n", used, errtext.Line(reason))
 	}
 	return best, nil
+}
+
+// managersFirst returns the hosts, with those last that were no longer managers at the last refresh. A removed server is
+// often switched off, and would delay every command.
+func managersFirst(c contexts.Context) []endpoint.Endpoint {
+	var managers, former []endpoint.Endpoint
+	for _, host := range c.Hosts {
+		if slices.Contains(c.Managers, host.String()) {
+			managers = append(managers, host)
+		} else {
+			former = append(former, host)
+		}
+	}
+	return append(managers, former...)
 }
 
 var errOtherManager = errors.New("if the cluster has another manager, use -H ssh://USER@OTHER-MANAGER")

@@ -74,6 +74,8 @@ func TestSSHContextSelectsAManager(t *testing.T) {
 	for _, tt := range []struct{ hosts, used, message string }{
 		{"manager off", "manager", ""},
 		{"off wiped foreign worker manager", "manager", "using ssh://manager: cannot reach the muster daemon at ssh://off"},
+		{"removed manager", "manager", ""},
+		{"removed off worker", "worker", "using ssh://worker: cannot reach the muster daemon at ssh://off"},
 		{"locked off", "locked", ""},
 		{"off foreign", "", "ssh://foreign now belongs to a different cluster"},
 		{"off", "", "-H ssh://USER@OTHER-MANAGER"},
@@ -82,6 +84,9 @@ func TestSSHContextSelectsAManager(t *testing.T) {
 		c := contexts.Context{Name: "lab", Cluster: "c"}
 		for host := range strings.FieldsSeq(tt.hosts) {
 			c.Hosts = append(c.Hosts, endpoint.Endpoint{Scheme: endpoint.SSH, Addr: host})
+			if host != "removed" {
+				c.Managers = append(c.Managers, "ssh://"+host)
+			}
 		}
 		var (
 			messages bytes.Buffer

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/internal/sshcontext"
+	"github.com/muster/muster/cli/internal/tcpcontext"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/contexts"
 	systempb "github.com/muster/muster/proto/system/v1"
@@ -62,7 +63,9 @@ func (l *lazyConn) close() error {
 	if c, err := l.env.Selected(); err == nil && c.Cluster != "" { // a context without a cluster ID names one particular host
 		ctx, cancel := context.WithTimeout(context.Background(), 1500*time.Millisecond) // ends before the notice of a missing leader
 		defer cancel()
-		_ = sshcontext.Refresh(ctx, l.conn, l.env.Contexts(), &c) // the next command tries again
+		// After an error, the next command tries again.
+		_ = sshcontext.Refresh(ctx, l.conn, l.env.Contexts(), &c)
+		_ = tcpcontext.Refresh(ctx, l.conn, l.env.Contexts(), c)
 	}
 	return l.conn.Close()
 }

@@ -45,7 +45,7 @@ func (e *edits) apply(c *contexts.Context) error {
 		if !c.IsTCP() { // the new hosts may be in another cluster
 			c.Cluster = ""
 		}
-		c.Hosts = e.hosts
+		c.Hosts, c.Managers = e.hosts, nil
 	}
 	if e.ca != "" {
 		c.CA = e.ca

@@ -123,8 +123,12 @@ func (o exportOptions) find(ctx context.Context, env *command.Env, name string) 
 		return c, oidc.ErrNoProvider
 	}
 	c = contexts.Context{Hosts: o.hosts, Cluster: cluster.GetCluster().GetId()}
-	if err := (clusterParts{ca: true, hosts: len(o.hosts) == 0}).fetch(ctx, conn, &c); err != nil {
+	parts := clusterParts{ca: true, hosts: len(o.hosts) == 0, overHTTPS: cluster.GetCluster().GetSpec().GetApiOverHttps()}
+	if err := parts.fetch(ctx, conn, &c); err != nil {
 		return c, err
+	}
+	if parts.hosts && parts.overHTTPS {
+		warnOfMissingProxy(ctx, env, conn)
 	}
 	if err := c.Validate(); err != nil || o.user == "" {
 		return c, err

@@ -37,7 +37,8 @@ type Context struct {
 	// Cluster, if set, is the cluster ID that managers must have. The root CA alone does not identify a cluster,
 	// because clusters may share a root CA.
 	Cluster string `json:"cluster,omitempty"`
-	// Managers has the cluster's control addresses as of the last refresh of the ssh hosts. It only detects a change.
+	// Managers has the addresses of the cluster's managers as of the last refresh of the hosts: their control addresses,
+	// which detect a change, and the URLs of their ssh hosts, which are tried first. It is empty if the hosts are fixed.
 	Managers []string `json:"managers,omitempty"`
 	Credential
 }

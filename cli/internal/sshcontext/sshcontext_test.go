@@ -3,6 +3,7 @@ package sshcontext
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -73,4 +74,14 @@ func TestRefresh(t *testing.T) {
 	}
 	d.add("192.0.2.4", "", manager)
 	check("lab", "c [ssh://root@a ssh://admin@b:2222?sudo ssh://root@192.0.2.4], 2 lists")
+
+	// The user's own name for a host stays among the managers until all managers have other entries.
+	if c, _ := store.Get("lab"); !slices.Contains(c.Managers, "ssh://root@a") {
+		t.Errorf("managers: %s", c.Managers)
+	}
+	d.nodes, d.managers = d.nodes[1:], d.managers[1:]
+	check("lab", "c [ssh://root@a ssh://admin@b:2222?sudo ssh://root@192.0.2.4], 3 lists")
+	if c, _ := store.Get("lab"); !slices.Equal(c.Managers[2:], []string{"ssh://admin@b:2222?sudo", "ssh://root@192.0.2.4"}) {
+		t.Errorf("managers after the removal: %s", c.Managers)
+	}
 }

@@ -51,6 +51,7 @@ func historyTable() render.Table {
 		{Field: "Changes", Header: "CHANGES"},
 		{Field: "RolledBack", Header: "ROLLED BACK"},
 		{Field: "Inputs", Header: "INPUTS"},
+		{Field: "Author", Header: "AUTHOR"},
 		{Field: "CreatedAt", Header: "CREATED AT", Hidden: true},
 		{Field: "Current", Header: "CURRENT", Hidden: true},
 	}
@@ -71,6 +72,7 @@ func historyRows(list []*clusterpb.StackRevision, noTrunc bool, now time.Time) (
 			"Cause":      stackplan.Cause(r),
 			"Changes":    human.Ellipsis(strings.Join(stackplan.Changes(r), " "), width),
 			"RolledBack": strings.Join(stack.RolledBack(r), " "),
+			"Author":     r.GetAuthor(),
 			"Inputs":     stackplan.Inputs(r.GetInputs()),
 		})
 	}

@@ -123,7 +123,7 @@ func view(record *clusterpb.Stack, revisions int, services []*controlpb.ServiceV
 	for _, r := range record.GetRevisions()[max(0, len(record.GetRevisions())-revisions):] {
 		v.Stack.Revisions = append(v.Stack.Revisions, &clusterpb.StackRevision{
 			Number: r.GetNumber(), CreatedAt: r.GetCreatedAt(), Cause: r.GetCause(), RollbackTo: r.GetRollbackTo(),
-			Changes: r.GetChanges(), Rollouts: r.GetRollouts(), Inputs: r.GetInputs(),
+			Changes: r.GetChanges(), Rollouts: r.GetRollouts(), Inputs: r.GetInputs(), Author: r.GetAuthor(),
 		})
 	}
 	for _, svc := range services {

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/task/undo"
 	"github.com/muster/muster/manager/api/once"
@@ -18,6 +19,7 @@ import (
 	"github.com/muster/muster/manager/internal/admit/probe"
 	"github.com/muster/muster/manager/internal/kubeowned"
 	"github.com/muster/muster/manager/internal/release"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -148,6 +150,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 			if p, err = decide(st); err != nil {
 				return nil, err
 			}
+			recordAuthor(ctx, st, p.Change.GetChangeStack())
 			return p.Change, nil
 		}),
 		Answer: func(st *state.State, revision string) (_ *controlpb.StackPlan, err error) {
@@ -169,6 +172,13 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 	}
 	addWarnings(after)
 	return s.preview(review.Before, p), nil
+}
+
+// recordAuthor names the caller in the revision that a change adds, if any. A takeover's revision precedes it.
+func recordAuthor(ctx context.Context, st *state.State, change *raftpb.ChangeStack) {
+	if revisions := change.GetRevisions(); len(revisions) > 0 && feature.RevisionAuthors.In(st.Cluster()) {
+		revisions[len(revisions)-1].Author = cmp.Or(call.From(ctx).User, "root")
+	}
 }
 
 // preview returns the report of a dry run, including the effect on each slot.

@@ -34,7 +34,8 @@ func revisions(s *ui.Subject, by map[revisionKey]string) (all []revision) {
 	var previous uint64
 	for i, rev := range history {
 		all = append(all, revision{
-			StackRevision: rev, Current: i == len(history)-1, Previous: previous, Author: by[revisionKey{s.Title, fmt.Sprint(rev.GetNumber())}],
+			StackRevision: rev, Current: i == len(history)-1, Previous: previous,
+			Author: cmp.Or(by[revisionKey{s.Title, fmt.Sprint(rev.GetNumber())}], rev.GetAuthor()),
 			Reason: stackplan.Cause(rev), Changed: stackplan.List(stackplan.Changes(rev)), RolledBack: stackplan.List(stack.RolledBack(rev)),
 			Used: stackplan.Inputs(rev.GetInputs()),
 		})

@@ -40,7 +40,7 @@ func TestGuessesNameTheCommandForTheTask(t *testing.T) {
 		"service scale":              "ps:scale web=2, stack scale, scale count 3",
 		"service update --env-add":   "config:set A=b, set env, stack env",
 		"service update --route-add": "route add, domains:add a.org, certs add a.org",
-		"stack deploy":               "up -d, deplyo, apply -f a.yaml, apps create",
+		"stack deploy":               "up -d, deplyo, apply -f a.yaml, apps create, stack pull",
 		"stack exec":                 "shell, ssh console, app exec, service exec web",
 		"stack rollback":             "undo, rollout undo, releases:rollback",
 		"swarm upgrade":              "upgrade, cluster upgrade",

@@ -20,6 +20,9 @@ func suggestFlags(cmd *cobra.Command, err error) []string {
 		return nil
 	}
 	typed := unknown.GetSpecifiedName()
+	if isComposeProject := typed == "p" || typed == "project-name"; isComposeProject && cmd.Flags().Lookup("stack") != nil {
+		return []string{"stack"}
+	}
 	if unknown.GetSpecifiedShortnames() != "" {
 		if typed = longNameInCreate(cmd, typed); typed == "" {
 			return nil

@@ -29,6 +29,7 @@ func Tasks() []Task {
 		{"deploy|create|update", []string{"stack deploy", "service create", "service update"}},
 		{"stack|compose create|update|init|deploy|build", []string{"stack deploy", "stack deploy --build"}},
 		{"stack|service|task|rollout status|task|container", []string{"stack ps", "service ps", "findings"}},
+		{"stack pull", []string{"stack deploy"}},
 		{"stack inspect", []string{"stack ps", "stack export"}},
 		{"ls|ps|task", []string{"stack ls", "stack ps", "service ls"}},
 		{"image update", []string{"service update --image", "image updates"}},

@@ -8,32 +8,46 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/delegate"
 	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/wait"
 	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
 
-// buildImages runs "muster compose build" on the files. stdin is the content of the file "-". A quiet build
-// shows its progress only if it fails.
-func buildImages(ctx context.Context, env *command.Env, files *compose.Options, stdin []byte, quiet bool) error {
+// buildReminder is the time between the lines of a build whose progress is withheld. Some CI systems end a silent job.
+const buildReminder = 2 * time.Minute
+
+// runBuild runs "muster compose build" on the files. Without a terminal, or with --quiet, it shows the build's progress only
+// if the build fails.
+func (s *source) runBuild(ctx context.Context, env *command.Env, files *compose.Options) error {
 	args := slices.Concat([]string{"compose", "--project-name", strings.ToLower(files.Name)},
-		repeatFlag("--file", files.Files), repeatFlag("--env-file", files.EnvFiles), repeatFlag("--profile", files.Profiles), []string{"build"})
+		repeatFlag("--file", files.Files), repeatFlag("--env-file", files.EnvFiles), repeatFlag("--profile", files.Profiles))
+	if s.scopedImages {
+		args = append(args, "--compatibility")
+	}
 	// Progress goes to standard error, because scripts read the deploy's output.
 	var withheld bytes.Buffer
-	progress := env.Err
-	if quiet {
+	progress, stop := env.Err, func() {}
+	switch {
+	case s.quiet:
 		progress = &withheld
+	case env.Screen == nil && env.Getenv("BUILDKIT_PROGRESS") == "":
+		progress, stop = &withheld, announceBuild(ctx, env, s.built)
 	}
 	helperEnv := *env
 	helperEnv.Environ = append(slices.Clip(env.Environ), "MUSTER_STACK_BUILD=1")
-	err := delegate.Compose.Run(ctx, &helperEnv, delegate.Streams{In: bytes.NewReader(stdin), Out: progress, Err: progress}, args...)
+	err := delegate.Compose.Run(ctx, &helperEnv, delegate.Streams{In: bytes.NewReader(s.stdin.Bytes()), Out: progress, Err: progress}, append(args, "build")...)
+	stop()
 	if err != nil {
 		_, _ = withheld.WriteTo(env.Err) // the build's error matters more
 	}
@@ -41,6 +55,22 @@ func buildImages(ctx context.Context, env *command.Env, files *compose.Options, 
 		return cmp.Or(ctx.Err(), errors.New("the build failed; the stack was not changed"))
 	}
 	return err
+}
+
+// announceBuild prints one line for a build, and reminders until stop is called.
+func announceBuild(ctx context.Context, env *command.Env, images []string) (stop func()) {
+	line(env.Err, "Building %s", stackplan.List(slices.Compact(slices.Sorted(slices.Values(images)))))
+	ctx, cancel := context.WithCancel(ctx)
+	var reminders sync.WaitGroup
+	reminders.Go(func() {
+		for elapsed := buildReminder; wait.Sleep(ctx, buildReminder); elapsed += buildReminder {
+			line(env.Err, "Still building after %.0f minutes; BUILDKIT_PROGRESS=plain shows a build's steps", elapsed.Minutes())
+		}
+	})
+	return func() {
+		cancel()
+		reminders.Wait()
+	}
 }
 
 // holdImages keeps pruning from removing the images until ctx is done. Until the deploy, no service refers to them.
@@ -64,7 +94,7 @@ func holdImages(ctx context.Context, env *command.Env, name string, images []str
 	if call.IsUnknownMethod(err) { // an older daemon
 		return nil
 	}
-	if errdefs.IsPermissionDenied(err) { // the default name, STACK-SERVICE, is outside a stack's scope
+	if errdefs.IsPermissionDenied(err) {
 		return fmt.Errorf(`%w; choose a name such as STACK/SERVICE with "image:" in a compose file`, err)
 	}
 	return err

@@ -2,6 +2,7 @@ package stack
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -82,6 +83,8 @@ type source struct {
 	stack string
 	// built are the images that --build has built.
 	built []string
+	// scopedImages is set if the default image names are STACK_SERVICE.
+	scopedImages bool
 	// keptSecrets are the secrets whose content this computer does not have.
 	keptSecrets []string
 	// paths has the decisions about the relative binds.
@@ -160,10 +163,17 @@ func (s *source) translate(ctx context.Context, env *command.Env) (*compose.Stac
 		}
 		return has
 	}
+	useScoped := func(name string, services map[string]string) bool {
+		var err error
+		s.scopedImages, err = usesScopedImages(ctx, env, name, services, s.build)
+		lookupErr = cmp.Or(lookupErr, err)
+		return s.scopedImages
+	}
 	s.files.Stdin = io.TeeReader(env.In, &s.stdin)
 	var deployedErr error
 	s.paths.Lookup = deployedOnce(ctx, env, &deployedErr)
-	loaded, err := compose.Load(project.WithDeploy(stackplan.WithKeepSecret(ctx, keep), &s.paths), *s.files)
+	hooks := stackplan.WithScopedImages(stackplan.WithKeepSecret(ctx, keep), useScoped)
+	loaded, err := compose.Load(project.WithDeploy(hooks, &s.paths), *s.files)
 	if deployedErr != nil {
 		return nil, errors.Join(deployedErr, err)
 	}
@@ -218,7 +228,7 @@ func (s *source) buildImages(ctx context.Context, env *command.Env, loaded *comp
 	}
 	s.built = slices.Collect(maps.Values(loaded.Built))
 	loaded.Built = nil // errors must not recommend --build
-	return buildImages(ctx, env, &loaded.Options, s.stdin.Bytes(), s.quiet)
+	return s.runBuild(ctx, env, &loaded.Options)
 }
 
 // complete fills in request from the files and the flags.

@@ -6,7 +6,25 @@ import (
 	"fmt"
 	"path"
 	"path/filepath"
+
+	"github.com/muster/muster/internal/task/stackplan"
 )
+
+// nameImages decides between the two forms of default image names.
+func nameImages(p *project) {
+	var unnamed map[string]string
+	for _, v := range p.Workloads() {
+		if v.Get("build").IsSet() && !v.Get("image").IsSet() {
+			put(&unnamed, v.Key(), p.serviceName(v.Key()))
+		}
+	}
+	if p.checkOnly || len(unnamed) == 0 || !p.useScopedImages(p.name, unnamed) {
+		return
+	}
+	for key := range unnamed {
+		put(&p.scopedImages, stackplan.DefaultImage(p.name, key), stackplan.ScopedImage(p.name, key))
+	}
+}
 
 // buildKeys returns [Stack.Builds]. Targets and arguments do not count, because they select parts of the same source.
 func buildKeys(p *project) (keys map[string]string) {

@@ -95,6 +95,7 @@ func Load(ctx context.Context, o Options) (*Stack, error) {
 	}
 	p := newProject(m, o)
 	p.keepSecret, p.deploy = stackplan.KeepSecretOf(ctx), projectvolume.DeployOf(ctx)
+	p.useScopedImages = stackplan.ScopedImagesOf(ctx)
 	s := p.translate()
 	if err := m.Err(); err != nil {
 		return nil, err

@@ -16,6 +16,9 @@ import (
 // values in c are kept unless v overrides them.
 func setContainer(p *project, c *clusterpb.ContainerSpec, v value) {
 	set(&c.Image, v.Get("image"), flags.Image)
+	if scoped, ok := p.scopedImages[strings.TrimSuffix(c.GetImage(), ":latest")]; ok { // also another service's build
+		c.Image = scoped
+	}
 	if entrypoint := v.Get("entrypoint"); entrypoint.IsSet() {
 		if c.Command = readWords(entrypoint); len(c.GetCommand()) == 0 {
 			c.Command = []string{""} // clears the image's entrypoint

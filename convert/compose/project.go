@@ -28,6 +28,9 @@ type project struct {
 	checkOnly bool
 	// keepSecret is set unless checkOnly is.
 	keepSecret stackplan.KeepSecret
+	// useScopedImages is set unless checkOnly is. scopedImages maps each default image name that it replaces.
+	useScopedImages stackplan.UseScopedImages
+	scopedImages    map[string]string
 	// workloads holds the services and jobs by key.
 	workloads map[string]value
 	// awaited holds the keys of the services that must complete before another service can start.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
@@ -24,6 +25,7 @@ func declareServices(p *project) (services []*clusterpb.DeclaredService, built m
 		p.Root().Get("services").Errorf("there are no services to deploy: add one, or activate its profile with --profile")
 	}
 	planBinds(p)
+	nameImages(p)
 	byName := make(map[string]*clusterpb.ServiceSpec)
 	for _, v := range p.Workloads() {
 		declared := validated(p, v, readService, validateService)
@@ -111,7 +113,7 @@ func readMain(p *project, v value) *clusterpb.ContainerSpec {
 	}
 	if v.Get("build").IsSet() {
 		p.checkBuild(v)
-		c.Image = strings.ToLower(p.name + "-" + v.Key()) // the name that docker compose build uses
+		c.Image = stackplan.DefaultImage(p.name, v.Key())
 	}
 	setContainer(p, c, v)
 	return c

@@ -64,8 +64,8 @@ func TestBuilder(t *testing.T) {
 		root.Expect(t, "FROM localhost:5000/shop/base", "muster build .", "is from user shop; accept it.*failed to resolve source metadata.*exit 1")
 		root.Expect(t, "FROM localhost:5000/shop/base", "muster tag localhost:5000/shop/base localhost:5000/shop/base && muster build -q .", `^sha256:\w+\n$`)
 		shop.Expect(t, cached, build+"-t shop/web -t app:1 .", `permission denied: image "app".*such as STACK/SERVICE with --tag.*exit 1`)
-		shop.Expect(t, cached, "echo 'services: {web: {build: .}}' >compose.yaml && nsenter --net=$NETNS muster stack deploy --build shop",
-			`image "shop-web" needs the role.*"image:" in a compose file.*exit 1`)
+		shop.Expect(t, cached, "echo 'services: {web: {build: ., image: app}}' >compose.yaml && nsenter --net=$NETNS muster stack deploy --build shop",
+			`image "app" needs the role.*"image:" in a compose file.*exit 1`)
 		shop.Expect(t, cached, "nsenter --net=$NETNS muster stack deploy --build app", `^Using compose.yaml\nmuster: permission denied: stack "app"[^\n]*\nexit 1`)
 		shop.Expect(t, cached, build+"-t shop/web --network host .", "network.host is not allowed.*exit 1")
 		shop.Expect(t, "FROM busybox\nRUN true", build+"-t shop/web --ulimit rtprio=99 .", "rtprio or nice needs the role admin.*exit 1")

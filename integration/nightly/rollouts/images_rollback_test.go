@@ -42,7 +42,7 @@ var buildRows = []struct{ name, script string }{
 		echo content >lazy/file
 		printf 'FROM busybox\nCOPY file /\n' >lazy/Dockerfile
 		echo "services: {web: {image: $R/lazy, build: lazy, deploy: {replicas: 0}}}" >compose.yaml
-		muster stack deploy -d --build lazy 2>progress
+		BUILDKIT_PROGRESS=plain muster stack deploy -d --build lazy 2>progress
 		grep -q 'naming to' progress
 		fails '' grep 'unpacking to' progress
 		prints '*: ok' muster image verify --node node1 $R/lazy

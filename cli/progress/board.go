@@ -52,7 +52,7 @@ func (b *board) close() { fmt.Fprint(b.w, b.below.String()) }
 // drawer returns the drawer of service number i.
 func (b *board) drawer(i int, v view) drawer {
 	if b.screen == nil {
-		return newPlainDrawer(v, b)
+		return newStepDrawer(v, b)
 	}
 	return panelDrawer{view: v, board: b, index: i}
 }

@@ -26,6 +26,8 @@ type plainDrawer struct {
 	slots     map[string]slotStep
 	// explained has the waits that a line has shown.
 	explained map[string]bool
+	// causes has the errors that a line has shown.
+	causes map[string]bool
 }
 
 // slotStep is the status of a slot, without the details that change too often for a log.
@@ -36,7 +38,7 @@ type slotStep struct {
 }
 
 func newPlainDrawer(v view, w io.Writer) *plainDrawer {
-	return &plainDrawer{view: v, w: w, slots: make(map[string]slotStep), explained: make(map[string]bool)}
+	return &plainDrawer{view: v, w: w, slots: make(map[string]slotStep), explained: make(map[string]bool), causes: make(map[string]bool)}
 }
 
 func (p *plainDrawer) note(text string) { fmt.Fprint(p.w, text) }
@@ -74,9 +76,19 @@ func (p *plainDrawer) drawSlot(s converge.Slot) {
 	if !current.printed && (!p.isRollout || isSlow || p.isNews(s)) {
 		current.printed = true
 		p.explained[waitOf(s)] = true
-		fmt.Fprintln(p.w, p.slot(s))
+		fmt.Fprintln(p.w, p.slot(p.withoutKnownCause(s)))
 	}
 	p.slots[key] = current
+}
+
+// withoutKnownCause removes the error of a slot's previous task, if a line has shown it.
+func (p *plainDrawer) withoutKnownCause(s converge.Slot) converge.Slot {
+	cause := causeOf(s)
+	if p.causes[cause] && !lifecycle.Ended(s.State) {
+		s.Reason = s.Activity
+	}
+	p.causes[cause] = true
+	return s
 }
 
 // isNews reports whether a slot of a rollout has finished, has a problem, or waits for a reason that no line has shown.

@@ -92,7 +92,8 @@ func reportRun(run []*clusterpb.Task, now time.Time) (r Report, failed []*cluste
 		}
 		r.Slots = append(r.Slots, Slot{
 			Name: id.Short(pod.Slot(t)), TaskID: t.GetId(), NodeID: t.GetNodeId(), State: t.GetStatus().GetState(), Restarts: pod.Restarts(t.GetStatus()),
-			Reason: reason(t, lastFailure(tasks, t), now), Done: completed >= 0 || lifecycle.GivenUp(t), Unplaced: isUnplaced(t, now),
+			Reason: reason(t, lastFailure(tasks, t), now), Activity: activity(t, now),
+			Done: completed >= 0 || lifecycle.GivenUp(t), Unplaced: isUnplaced(t, now),
 		})
 	}
 	r.Job, r.Headway = true, r.Completed+r.Running

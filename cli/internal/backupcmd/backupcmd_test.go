@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -84,5 +85,12 @@ func TestOptionsHint(t *testing.T) {
 		if got := (step{Copy: rank.Copy{Kind: rank.Standby}}).optionsHint(message); got != want {
 			t.Errorf("%s: got %q", message, got)
 		}
+	}
+}
+
+func TestNotesNameTheirSubjectOnce(t *testing.T) {
+	row := statusRow{Exposure: &backuppb.Exposure{Kind: "volume", Name: "db"}, missing: []string{"volume db: torn", "no backup"}}
+	if got := strings.Join(statusNotes([]statusRow{row}), "; "); got != "volume db: torn; volume db: no backup" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 
@@ -109,7 +110,11 @@ func (s *setup) run(ctx context.Context, fs *pflag.FlagSet) error {
 	}
 	backupschedule.WarnUnprotected(ctx, s.env, backupschedule.ListUnprotected(ctx, s.env), false)
 	// A recovery should find the tests and the volumes' new backups in the state.
-	return backupschedule.BackUpCluster(ctx, s.env, &backuppb.RunBackupScheduleRequest{})
+	env := *s.env
+	if !proto.Equal(old, next) { // the new schedule's first backup has had a line
+		env.Out = io.Discard
+	}
+	return backupschedule.BackUpCluster(ctx, &env, &backuppb.RunBackupScheduleRequest{})
 }
 
 // setDestination verifies a destination as far as the client can, and returns the access key to store, if any.

@@ -84,7 +84,8 @@ func newStatusCommand(env *command.Env) *cobra.Command {
 func statusNotes(rows []statusRow) (notes []string) {
 	for _, r := range rows {
 		for _, gap := range r.missing {
-			notes = append(notes, command.Printable(r.GetKind()+" "+r.GetName()+": "+gap))
+			subject := r.GetKind() + " " + r.GetName() + ": " // a finding's text may already start with it
+			notes = append(notes, command.Printable(subject+strings.TrimPrefix(gap, subject)))
 		}
 	}
 	return notes

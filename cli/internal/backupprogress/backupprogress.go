@@ -20,6 +20,8 @@ import (
 const (
 	// period is the minimum time between two progress lines about the same transfer.
 	period = 5 * time.Second
+	// logPeriod replaces period without a terminal, and also delays the first line.
+	logPeriod = 2 * time.Minute
 	// idLength is the number of digits of a backup's ID that restic shows.
 	idLength = 8
 )
@@ -33,7 +35,7 @@ func Follow[R interface {
 	GetUpdate() *backuppb.TransferUpdate
 }](env *command.Env, receive func() (R, error), quiet bool) error {
 	var failures []error
-	shown := make(map[string]time.Time)
+	shown := make(map[string]shownLine)
 	for {
 		r, err := receive()
 		if errors.Is(err, io.EOF) {
@@ -51,11 +53,30 @@ func Follow[R interface {
 			fmt.Fprintln(env.Out, ShortID(result.GetBackup()))
 		case result != nil:
 			fmt.Fprintln(env.Out, summary(u))
-		case !quiet && env.Now().Sub(shown[name]) >= period:
-			shown[name] = env.Now()
-			fmt.Fprintf(env.Err, "%s: %s of %s\n", name, human.Size(u.GetProgress().GetDoneBytes()), human.Size(u.GetProgress().GetTotalBytes()))
+		case !quiet:
+			shown[name] = shown[name].update(env, fmt.Sprintf("%s: %s of %s", name, human.Size(u.GetProgress().GetDoneBytes()), human.Size(u.GetProgress().GetTotalBytes())))
 		}
 	}
+}
+
+// shownLine is the last progress line of a transfer.
+type shownLine struct {
+	text string
+	at   time.Time
+}
+
+// update prints a line if it is new and due, and returns the last line.
+func (last shownLine) update(env *command.Env, text string) shownLine {
+	now, interval := env.Now(), period
+	if env.Screen == nil {
+		interval = logPeriod
+		last.at = cmp.Or(last.at, now)
+	}
+	if text == last.text || now.Sub(last.at) < interval {
+		return last
+	}
+	fmt.Fprintln(env.Err, text)
+	return shownLine{text, now}
 }
 
 func warnDrop(env *command.Env, u *backuppb.TransferUpdate) {

@@ -228,7 +228,9 @@ func (a *adder) join(ctx context.Context, h *host) error {
 		a.voting.Lock()
 		defer a.voting.Unlock()
 	}
-	a.printf(h, "joining the cluster")
+	if a.env.Screen != nil { // a log gets only the result
+		a.printf(h, "joining the cluster")
+	}
 	r, err := a.joinWithOwnToken(ctx, h.local())
 	outcome := "joined the cluster as"
 	switch {

@@ -21,8 +21,8 @@ import (
 const (
 	// stagingDir holds uploads until they are installed. Unlike /tmp, it is on disk, and only root can write there.
 	stagingDir = "/var/cache/muster-install"
-	// progressPeriod is the time between the progress lines of an upload.
-	progressPeriod = 5 * time.Second
+	// progressPeriod is the time between the progress lines of an upload, and logPeriod is that time without a terminal.
+	progressPeriod, logPeriod = 5 * time.Second, 2 * time.Minute
 	// lockTimeout limits the wait for a locked package database.
 	lockTimeout = 10 * time.Minute
 )
@@ -103,8 +103,10 @@ func (p *provisioner) getFiles(ctx context.Context, h *host, format release.Form
 
 // upload copies the files to install into the staging directory. It falls back to gzip if the host's zstd fails.
 func (p *provisioner) upload(ctx context.Context, h *host) error {
-	for _, f := range h.files {
-		p.printf(h, "uploading %s", f.Name)
+	for i, f := range h.files {
+		if i == 0 || p.env.Screen != nil { // the other file is the small install script
+			p.printf(h, "uploading %s", f.Name)
+		}
 		if err := p.uploadFile(ctx, h, f); err != nil {
 			return fmt.Errorf("upload %s: %w", f.Name, err)
 		}
@@ -140,6 +142,9 @@ func (p *provisioner) uploadFile(ctx context.Context, h *host, f release.File) e
 	meter := &bytecount.Writer{Now: p.env.Now, Period: progressPeriod, Last: p.env.Now(), Report: func(sent int64) {
 		p.printf(h, "uploaded %s of %s", human.Size(offset+sent), human.Size(f.Size))
 	}}
+	if p.env.Screen == nil {
+		meter.Period = logPeriod
+	}
 	return h.shell.appendFile(ctx, to, io.TeeReader(io.NewSectionReader(content, offset, f.Size), meter), f.Size-offset)
 }
 

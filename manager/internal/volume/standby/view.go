@@ -39,11 +39,12 @@ func View(s *state.State, v *clusterpb.Volume, now time.Time) *controlpb.Standby
 func Problems(c failover.Checker) map[string][]string {
 	s := c.State
 	all := Conflicts(s)
+	hasPeers := len(slices.Collect(s.Nodes())) > 1 // on a single node, "auto" waits for the cluster to grow
 	for v := range s.Volumes() {
 		if obstacle := Obstacle(c, v); obstacle != "" {
 			all[v.GetId()] = append(all[v.GetId()], unusable+obstacle)
 		}
-		if n, _ := state.Standby(s, v.GetId()); n == nil && v.GetStandby() != nil && state.VolumeProtection(s, v.GetId()).GetStandbyAuto() {
+		if hasPeers && lacksTarget(s, v) {
 			all[v.GetId()] = append(all[v.GetId()], "no other node is eligible for its standby: add a node that can run its services")
 		}
 		if IsPartial(s, v.GetId()) {
@@ -55,6 +56,12 @@ func Problems(c failover.Checker) map[string][]string {
 			"to use or delete it, the volume must first exist without a standby setting", state.NodeName(s, lost.GetTarget())))
 	}
 	return all
+}
+
+// lacksTarget reports whether no node was selected for a volume with "--standby auto".
+func lacksTarget(s *state.State, v *clusterpb.Volume) bool {
+	n, _ := state.Standby(s, v.GetId())
+	return n == nil && v.GetStandby() != nil && state.VolumeProtection(s, v.GetId()).GetStandbyAuto()
 }
 
 // IsPartial reports whether a volume's standby lacks another volume of a standalone container.

@@ -25,7 +25,7 @@ import (
 const (
 	shopURL = "http://shop.example.org:80/"
 	// shopRoute is the production guide's route. The benchmark turns its TLS off, because it has no ACME server.
-	shopRoute = "host: shop.example.org, port: 8000"
+	shopRoute = `host: "${DOMAIN:-shop.example.org}", port: 8000`
 )
 
 var composeBlock = regexp.MustCompile("(?s)```yaml file=compose.yaml\n(.*?)```")

@@ -7,7 +7,7 @@ import (
 
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/integration/needs"
-	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/route/closedport"
 )
 
 // These rule sets have the structure that Oracle's images, ufw 0.36 and firewalld 1.3 load.
@@ -78,13 +78,13 @@ func inputCases() map[string]inputCase {
 }
 
 // closedRoutePorts returns the finding of the first node, or nil.
-func (l *lab) closedRoutePorts(t *testing.T, plain, secure bool) *finding.Error {
+func (l *lab) closedRoutePorts(t *testing.T, plain, secure bool) *closedport.Error {
 	t.Helper()
 	w := l.want(0)
 	w.HTTPRoutes, w.HTTPSRoutes = plain, secure
 	l.nodes[0].plane.Set(w)
 	err := l.nodes[0].plane.Obstructed(t.Context())
-	f, ok := errors.AsType[*finding.Error](err)
+	f, ok := errors.AsType[*closedport.Error](err)
 	if !ok && err != nil {
 		t.Fatal(err)
 	}

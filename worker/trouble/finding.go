@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/route/closedport"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -135,6 +136,9 @@ func split(err error) (errs []error) {
 func detailsOf(err error) (d finding.Error, ok bool) {
 	if e, ok := errors.AsType[*finding.Error](err); ok {
 		return *e, true
+	}
+	if e, ok := errors.AsType[*closedport.Error](err); ok {
+		return finding.Error{Cause: whypb.Cause_CAUSE_ROUTE_PORT_CLOSED, Commands: e.Commands}, true
 	}
 	f, ok := errors.AsType[*ingress.Finding](err)
 	if !ok {

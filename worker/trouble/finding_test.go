@@ -15,6 +15,7 @@ import (
 
 	"github.com/muster/muster/ingress"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/route/closedport"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
@@ -135,5 +136,13 @@ func TestEachDroppedPortIsAFinding(t *testing.T) {
 	}
 	if got := Findings("n", "n", []Failure{dropped("80/tcp"), dropped("81/tcp")}); len(got) != 2 {
 		t.Errorf("got %v", got)
+	}
+}
+
+func TestClosedRoutePortIsItsOwnFinding(t *testing.T) {
+	errs := split(errors.Join(&ingress.Finding{Fault: ingress.ForwardDropped}, &closedport.Error{Text: "closed", Commands: []string{"ufw allow 80/tcp"}}))
+	f := Failure{Check: Check{Name: "firewall", Warning: true}, Err: errs[len(errs)-1]}.Finding()
+	if len(errs) != 2 || f.GetCode() != "route-port-closed" || f.GetSeverity() != finding.SeverityWarning || len(f.GetCommands()) != 1 {
+		t.Errorf("%d errors, of which the last is %v", len(errs), f)
 	}
 }

@@ -14,9 +14,8 @@ import (
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/ruleset"
 	"github.com/muster/muster/ingress/wireguard"
-	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/lazyregexp"
-	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/internal/route/closedport"
 )
 
 // The proxy's ports.
@@ -32,7 +31,7 @@ type routePorts struct {
 	result  error
 }
 
-// RoutePorts returns a [*finding.Error] if the host's firewalls reject every client on the port of a route.
+// RoutePorts returns a [*closedport.Error] if the host's firewalls reject every client on the port of a route.
 func (p Prober) RoutePorts() error {
 	if !p.Want.HTTPRoutes && !p.Want.HTTPSRoutes {
 		return nil
@@ -147,8 +146,8 @@ func (f *inputFilter) describe(w *desired.Want) error {
 			commands = appendNew(commands, c.AllowClients(port))
 		}
 	}
-	return &finding.Error{
-		Cause: whypb.Cause_CAUSE_ROUTE_PORT_CLOSED, Commands: commands,
-		Text: fmt.Sprintf("visitors cannot reach the routes on this node: all connections to %s are rejected by %s", strings.Join(ports, " and "), strings.Join(chains, " and ")),
+	return &closedport.Error{
+		Commands: commands,
+		Text:     fmt.Sprintf("visitors cannot reach the routes on this node: all connections to %s are rejected by %s", strings.Join(ports, " and "), strings.Join(chains, " and ")),
 	}
 }

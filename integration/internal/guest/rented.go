@@ -59,6 +59,8 @@ func (r rented) imitateProvider() {
 	if errBridge != nil || errSender != nil {
 		r.t.Fatal(errBridge, errSender)
 	}
+	_, _ = r.ssh("-O", "exit") // the shared connection has the segment size of the old MTU
+	r.await("true", "")
 }
 
 // onClient runs a command of the guide. The commands resume, so it repeats one if the emulated guest exceeds a timeout.

@@ -22,6 +22,8 @@ import (
 	"github.com/muster/muster/manager/api/network"
 	"github.com/muster/muster/manager/api/node"
 	"github.com/muster/muster/manager/api/service"
+	serviceapi "github.com/muster/muster/manager/api/service"
+	stackapi "github.com/muster/muster/manager/api/stack"
 	"github.com/muster/muster/manager/api/system"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
@@ -193,7 +195,9 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	users.Register(s)
 	controlpb.RegisterReceiverServiceServer(s, m.notifier)
 	whypb.RegisterSilenceServiceServer(s, silences.Server{Store: m.cfg.Store})
-	controlpb.RegisterRestoreServiceServer(s, m.restores)
+	controlpb.RegisterRestoreServiceServer(s, restore.Server{Restorer: m.restores, Stacks: stackapi.Server{
+		Store: store, Images: m.cfg.Images, Preview: preview, Findings: serviceWarnings, Listeners: serviceapi.ListenerCheck{Node: m.cfg.Node},
+	}})
 	controlpb.RegisterRouteServiceServer(s, &routeapi.Server{Store: m.cfg.Store, LowWaterMark: m.dispatcher.LowWaterMark})
 	routestatspb.RegisterRouteStatsServiceServer(s, &routeapi.StatsServer{Store: m.cfg.Store, Nodes: m.proxies})
 	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})

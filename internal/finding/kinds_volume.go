@@ -9,8 +9,8 @@ import (
 // volumeKinds are about volumes and backups.
 var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 	{Cause: whypb.Cause_CAUSE_RESTORE_FAILED, Title: "restore incomplete", Verdict: waiting, Severity: SeverityWarning, Remedies: []string{
-		"Remove the cause, or select another backup or node: muster volume backups restore [--node NODE] {volume} [BACKUP]",
-		"Or give up the restore: muster volume backups restore --cancel {volume}",
+		"Remove the cause, or select another backup or node: muster backup restore [--node NODE] {volume} [BACKUP]",
+		"Or give up the restore: muster backup restore --cancel {volume}",
 	}},
 	{Cause: whypb.Cause_CAUSE_VOLUME_PROTECTION_UNUSABLE, Title: "volume protection unusable", Severity: SeverityError, WarningIf: StillWorks, Remedies: []string{
 		"Correct or remove the setting; see which settings apply: muster volume inspect --pretty {volume}",
@@ -22,7 +22,7 @@ var volumeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Store a backup, and follow its progress: muster volume backups create {volume}",
 	}},
 	{Cause: whypb.Cause_CAUSE_VOLUME_BACKUP_SHRUNK, Title: "volume backup shrunk", Severity: SeverityError, Remedies: []string{
-		"If data was lost, restore the held backup: muster volume backups restore {volume} {backup}",
+		"If data was lost, restore the held backup: muster backup restore {volume} {backup}",
 		"If the change was intended: muster volume backups accept {volume}",
 	}},
 	{Cause: whypb.Cause_CAUSE_RETENTION_SHORTENED, Title: "retention shortened", Severity: SeverityWarning, Remedies: []string{

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/exposure"
+	"github.com/muster/muster/internal/volume/restrict"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -36,6 +37,8 @@ func (s *Scope) backups(p access.Permission, name string) error {
 		switch {
 		case err != nil && exists:
 			return fmt.Errorf("the backups of %s include an earlier volume that is outside your scope: contact an administrator: %w", text.Quote(name), errdefs.ErrPermissionDenied)
+		case err == nil && restrict.IsAdminOnly(series.GetLabels()) && p != access.ReadVolume:
+			return access.CheckAdmin(s.user, "the backup of volume "+text.Quote(name)+" with the label "+restrict.AdminLabel)
 		case err == nil && series.GetStandalone() && p != access.ReadVolume:
 			return access.CheckAdmin(s.user, "the backup of the standalone volume "+text.Quote(name))
 		}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/volume/restrict"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/release"
 	"github.com/muster/muster/proto/access"
@@ -250,6 +251,9 @@ func (d diff) volume(name string) error {
 	}
 	object := func(v *clusterpb.Volume) access.Object { return volumeObject(v.GetSpec()) }
 	old, next, err := checkVersions(d, access.UpdateVolume, get, name, object)
+	if err == nil && next != nil && restrict.IsAdminOnly(old.GetSpec().GetLabels()) && !restrict.IsAdminOnly(next.GetSpec().GetLabels()) {
+		return access.CheckAdmin(d.before.user, "the removal of the label "+restrict.AdminLabel)
+	}
 	if err != nil || old != nil || next == nil {
 		return err
 	}

@@ -146,7 +146,9 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 			return ifExists(s.volume(p, v.GetSpec().GetName()))
 		}))
 	case *controlpb.StartRestoreRequest:
-		return s.backups(p, r.GetName())
+		return s.restoreRequest(p, r)
+	case *controlpb.RestoreStackRequest:
+		return s.restoreStackRequest(p, r)
 	case *controlpb.StartFailoverRequest:
 		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.MoveVolumesRequest:

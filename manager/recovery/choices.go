@@ -41,7 +41,7 @@ func (p *planner) planChoices() {
 		isOwn := kept.GetNodeId() == p.Self || volume.IsCopy(volume.On(&clusterpb.Node{Volumes: p.Volumes}, name), kept)
 		if kept != nil && !isOwn && (isAbsent || !isKnown) {
 			addLine(&p.Preview.Unprotected, fmt.Sprintf(`volume %s: its tasks wait for node %s, `+
-				`for "muster volume backups restore %[1]s", or for "muster volume choose --node NODE %[1]s"`, name, kept.GetHostname()))
+				`for "muster backup restore %[1]s", or for "muster volume choose --node NODE %[1]s"`, name, kept.GetHostname()))
 		}
 	}
 	late := p.nodesWhere(func(nodeID string) bool { return absent[nodeID] && p.removals[nodeID] == "" })

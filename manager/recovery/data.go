@@ -126,7 +126,7 @@ func (p *planner) planVolumes(absent map[string]bool) (items []*raftpb.PutVolume
 			addLine(&p.Preview.Unprotected, line+" has no backup")
 			continue
 		case len(copies) > 1:
-			addLine(&p.Preview.Unprotected, fmt.Sprintf(`%s has %d separate copies: restore each with "muster volume backups restore --node NODE %s BACKUP"`, line, len(copies), name))
+			addLine(&p.Preview.Unprotected, fmt.Sprintf(`%s has %d separate copies: restore each with "muster backup restore --node NODE %s BACKUP"`, line, len(copies), name))
 			continue
 		default:
 			addLine(&p.Preview.Restores, line+p.conditions(name, copies[0], absent))

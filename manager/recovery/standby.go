@@ -41,7 +41,7 @@ func (p *planner) withoutOwnStandbys(absent map[string]bool) (st *state.State, l
 		}
 		commands := fmt.Sprintf(`"muster volume failover %s"`, name)
 		if slices.Contains(p.restored, name) {
-			commands = fmt.Sprintf(`"muster volume backups restore --cancel %s" and %s`, name, commands)
+			commands = fmt.Sprintf(`"muster backup restore --cancel %s" and %s`, name, commands)
 		}
 		if absent[v.GetStandby().GetSource()] {
 			lines = append(lines, fmt.Sprintf("volume %s has a standby from %s on this host: to use it, run %s",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/restrict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -38,7 +39,10 @@ func ObjectOf(kind string, s Spec) Object {
 	return Object{Kind: kind, Name: s.GetName(), Labels: s.GetLabels()}
 }
 
-const stackKind = "stack"
+const (
+	stackKind  = "stack"
+	volumeKind = "volume"
+)
 
 // Stack returns the Object for an entire stack. A scope covers this Object only if the scope covers every
 // object that the stack could contain.
@@ -184,8 +188,11 @@ func covers(g *clusterpb.Grant, o Object) bool {
 	if g.GetNamePattern() != "" && (o.Kind == stackKind || !matches(g.GetNamePattern(), o.Name)) {
 		return false
 	}
-	owner := o.Labels[stack.Label]
-	return g.GetStack() == "" || matches(g.GetStack(), owner) && (!o.Unclaimed || strings.HasPrefix(o.Name, owner+"_"))
+	scope := o.Labels[stack.Label]
+	if scope == "" && o.Kind == volumeKind {
+		scope = o.Labels[restrict.ScopeLabel]
+	}
+	return g.GetStack() == "" || matches(g.GetStack(), scope) && (!o.Unclaimed || strings.HasPrefix(o.Name, scope+"_"))
 }
 
 func matches(pattern, name string) bool {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/volume/restrict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/network"
@@ -76,8 +77,11 @@ func limitsPrivilege(r *clusterpb.Resources) string {
 // staticClaim is privileged before it is bound, because the PersistentVolume may be a directory of a node.
 const staticClaim = "a claim for a PersistentVolume"
 
-// VolumePrivilege names a setting that exposes part of the node to tasks that mount the volume.
+// VolumePrivilege names a setting that exposes part of the node, or an admin's data, to tasks that mount the volume.
 func VolumePrivilege(v *clusterpb.VolumeSpec) string {
+	if restrict.IsAdminOnly(v.GetLabels()) {
+		return "the label " + restrict.AdminLabel
+	}
 	if kubename.IsStatic(v.GetLabels()) || kubename.IsUnbound(v.GetOptions()) {
 		return staticClaim
 	}

@@ -29,6 +29,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	RemoveVolumeBackupsRequest.ids RetryCertificateRequest.host trusted_proxies
 	CreateVolumeBackupRequest.backup_name StartRestoreRequest.backup StartRestoreRequest.new_name
 	ListVolumeBackupFilesRequest.backup ReadVolumeBackupFileRequest.backup
+	StartRestoreRequest.targets StartRestoreRequest.target_stack RestoreStackRequest.backup
 	snapshot from_snapshot CreateVolumeSnapshotRequest.volumes RemoveVolumeSnapshotRequest.volumes
 	RestoreVolumeSnapshotRequest.volumes RestoreVolumeSnapshotRequest.targets
 	Trust.claims Credential.trust CIJob.repository CIJob.commit CIJob.run

@@ -99,7 +99,7 @@ func LeftBehind(node string, names []string, users map[string][]string) (warning
 func RemovalAdvice(recorded bool) string {
 	if recorded {
 		return `a service that needs such a volume waits until the node rejoins, or until you bring the data back with "muster volume failover" (a standby), ` +
-			`"muster volume backups restore" or "muster volume restore" (an archive); "muster volume choose --empty VOLUME" discards the data and starts it with an empty volume`
+			`"muster backup restore" or "muster volume restore" (an archive); "muster volume choose --empty VOLUME" discards the data and starts it with an empty volume`
 	}
 	return `the cluster's state format cannot record where such a volume is, so it is paused when its node is removed: ` +
 		`run "muster volume update --availability active VOLUME" after the node has rejoined; if you run it earlier, its service starts with an empty volume`

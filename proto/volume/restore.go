@@ -32,7 +32,7 @@ func restoreEvicts(v *clusterpb.Volume) bool {
 func AwaitsRestore(v *clusterpb.Volume) string {
 	switch r := v.GetRestore(); {
 	case r.GetPhase() == RestoreFailed && r.GetCreates():
-		return fmt.Sprintf(`is empty, because its restore failed: repeat the restore, or run "muster volume backups restore --cancel %s"`, v.GetId())
+		return fmt.Sprintf(`is empty, because its restore failed: repeat the restore, or run "muster backup restore --cancel %s"`, v.GetId())
 	case restoreEvicts(v), Restoring(v) && !r.GetLive():
 		return "is being restored: " + DescribeRestore(r)
 	}

@@ -117,7 +117,7 @@ func RemovalWarnings(s *State, nodes ...*clusterpb.Node) (warnings []string) {
 		var left []string
 		for _, name := range DataOn(s, n) {
 			if v, _ := s.Volume(name); v.GetRestore().GetPhase() == volume.RestorePending {
-				restores = append(restores, volume.Describe(name, users[name])+` is now restored from its backup: see "muster volume backups restore --status"`)
+				restores = append(restores, volume.Describe(name, users[name])+` is now restored from its backup: see "muster backup restore --status"`)
 			} else {
 				left = append(left, name)
 			}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -43,7 +44,7 @@ func (tx *tx) putVolumeRestores(p *raftpb.PutVolumeRestores) error {
 func (tx *tx) putVolumeRestore(item *raftpb.PutVolumeRestores_Item) error {
 	name, to := item.GetSpec().GetName(), item.GetTo()
 	if to.GetCreates() && item.GetFrom() == nil {
-		if err := tx.createVolume(&raftpb.CreateVolume{Spec: item.GetSpec()}); err != nil {
+		if err := tx.createVolume(&raftpb.CreateVolume{Spec: item.GetSpec(), Policy: item.GetPolicy()}); err != nil {
 			return err
 		}
 	}
@@ -59,6 +60,9 @@ func (tx *tx) putVolumeRestore(item *raftpb.PutVolumeRestores_Item) error {
 		return reject(precondition, "volume %s is being moved", name)
 	}
 	tx.putVolume(v)
+	if to.GetId() != item.GetFrom().GetId() || !volume.Restoring(v) {
+		tx.setForeignRepository(name, item.GetForeign())
+	}
 	switch {
 	case to.GetPhase() == volume.RestoreDone:
 		return tx.chooseRestoredCopy(v)
@@ -66,6 +70,21 @@ func (tx *tx) putVolumeRestore(item *raftpb.PutVolumeRestores_Item) error {
 		return tx.markRemoved(name)
 	}
 	return nil
+}
+
+// setForeignRepository stores the source of a volume's restore. A nil source deletes the stored one, with its credentials.
+func (tx *tx) setForeignRepository(name string, source *clusterpb.ForeignRepository) {
+	old := tx.secrets.one()
+	if source == nil && old.GetForeignRepositories()[name] == nil {
+		return
+	}
+	next := shallow(old)
+	next.ForeignRepositories = maps.Collect(maps.All(old.GetForeignRepositories()))
+	delete(next.GetForeignRepositories(), name)
+	if source != nil {
+		next.ForeignRepositories[name] = source
+	}
+	tx.setSecrets(next)
 }
 
 // chooseRestoredCopy supersedes the other copies of a restored volume. If the copy is standalone, or if its services
@@ -101,6 +120,7 @@ func (tx *tx) revertRestore(old *clusterpb.Volume) {
 		r.Phase = volume.RestorePending
 	} else {
 		r.Phase, r.Err, r.Obstacle = volume.RestoreCanceled, "the cluster was recovered", ""
+		tx.setForeignRepository(v.GetId(), nil)
 	}
 	tx.putVolume(v)
 }

@@ -96,11 +96,13 @@ func getVolume(ctx context.Context, env *command.Env, name string) (*controlpb.V
 	return resp.GetVolume(), err
 }
 
+func isNamed(c rank.Copy, ref string) bool { return c.Label == ref || strings.HasPrefix(c.ID, ref) }
+
 // choose returns the copy that ref names, or else the best one.
 func choose(r rank.Ranking, ref string) (rank.Copy, error) {
 	switch {
 	case ref != "":
-		named := slices.DeleteFunc(slices.Clone(r.Copies), func(c rank.Copy) bool { return c.Label != ref && !strings.HasPrefix(c.ID, ref) })
+		named := slices.DeleteFunc(slices.Clone(r.Copies), func(c rank.Copy) bool { return !isNamed(c, ref) })
 		if len(named) != 1 {
 			return rank.Copy{}, fmt.Errorf("%q matches %d copies", ref, len(named))
 		}

@@ -9,22 +9,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/backupprogress"
-	"github.com/muster/muster/cli/internal/recovery"
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
-	"github.com/muster/muster/client"
-	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/volume/rank"
-	"github.com/muster/muster/proto/backup"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/stack"
@@ -38,66 +32,18 @@ var (
 // bareOption matches a message with an option that is not part of a quoted command.
 var bareOption = lazyregexp.New(`^([^"]|"[^"]*")* --[a-z]`)
 
-func newRestoreCommand(env *command.Env) *cobra.Command {
-	r := &restorer{env: env}
-	cluster := new(recovery.Rebuild)
-	cmd := &cobra.Command{
-		Use:   "restore [OPTIONS] VOLUME|STACK|DESTINATION [COPY|USER@HOST]",
-		Short: "Recover a volume, a stack or the cluster from the best copy",
-		Long: "List the standby, snapshots and backups of VOLUME, and restore the newest sound copy after a confirmation. " +
-			"A standby counts only if the volume is lost. A doubtful or superseded copy is used only if you name it as COPY. " +
-			"For STACK, restore its lost volumes, or all of them if none is lost. Replaced data is kept for a day, and the command prints how to bring it back.\n\n" +
-			"Use --lost in a runbook. It waits for a failover or restore in progress, recovers only what is still lost, and otherwise succeeds without a change.\n\n" +
-			"After the loss of all nodes, specify the DESTINATION of the backups and an empty server. The command installs muster there, " +
-			"restores the cluster with its data, removes the nodes that do not respond, and waits for the services. " +
-			"It finds the key if \"backup setup\" ran on this computer.\n\n" +
-			`"muster volume backups restore" and "muster swarm restore" have more options. To practice, use "muster swarm restore --rehearse".`,
-		Example: "  muster backup restore --lost shop\n  muster backup restore --dry-run shop\n  muster backup restore shop_db 1a2b3c4d\n" +
-			"  muster backup restore s3://acme-backups/prod root@192.0.2.20",
-		Args: cobra.MatchAll(command.MinArgs(1), command.MaxArgs(2)),
-	}
-	clusterFlags := cluster.Flags()
-	cmd.Flags().AddFlagSet(clusterFlags)
-	flags.On(cmd.Flags(), &r.yes, "yes", "y", "do not prompt for confirmation")
-	flags.On(cmd.Flags(), &r.dryRun, "dry-run", "", "show the copies and the choice, without changing anything")
-	flags.On(cmd.Flags(), &r.lostOnly, "lost", "", "recover only lost volumes, and do nothing if there are none")
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		var unused string
-		clusterFlags.VisitAll(func(f *pflag.Flag) {
-			if f.Changed {
-				unused = f.Name
-			}
-		})
-		switch isDestination := strings.ContainsAny(args[0], `/\`) || strings.HasSuffix(args[0], backup.FileSuffix); {
-		case slices.Contains(args, ""):
-			return command.Misusef("an argument is empty")
-		case isDestination && r.lostOnly:
-			return command.Misusef("--lost is only for a volume or a stack of a running cluster")
-		case isDestination:
-			return cluster.Run(cmd.Context(), env, args[0], args[1:], r.yes, r.dryRun)
-		case unused != "":
-			return command.Misusef("--%s is only for a restore of the cluster, from s3://BUCKET[/PREFIX] or a path", unused)
-		}
-		conn, err := env.Control()
-		if err != nil {
-			return err
-		}
-		r.volumes = controlpb.NewVolumeServiceClient(conn)
-		r.restores = controlpb.NewRestoreServiceClient(conn)
-		r.failovers = controlpb.NewFailoverServiceClient(conn)
-		return r.run(cmd.Context(), args[0], cmd.Flags().Arg(1))
-	}
-	return cmd
-}
+// ownOption matches the options of the lower-level commands that this command has too.
+var ownOption = lazyregexp.New(`--(to|node)\b`)
 
 // restorer restores the volumes of a running cluster.
 type restorer struct {
-	env         *command.Env
-	volumes     controlpb.VolumeServiceClient
-	restores    controlpb.RestoreServiceClient
-	failovers   controlpb.FailoverServiceClient
-	yes, dryRun bool
-	lostOnly    bool
+	restoreOptions
+
+	env       *command.Env
+	volumes   controlpb.VolumeServiceClient
+	restores  controlpb.RestoreServiceClient
+	failovers controlpb.FailoverServiceClient
+	stacks    controlpb.StackServiceClient
 }
 
 // step is the restore of a volume, and of the other volumes in its copy.
@@ -112,22 +58,11 @@ type step struct {
 
 // optionsHint returns a suffix for a message of the leader that suggests an option of a lower-level command.
 func (s step) optionsHint(message string) string {
-	if !bareOption().MatchString(message) {
+	if !bareOption().MatchString(ownOption().ReplaceAllString(message, "")) {
 		return ""
 	}
 	verbs := map[rank.Kind]string{rank.Backup: "backups restore", rank.Snapshot: "snapshot restore", rank.Standby: "failover"}
 	return fmt.Sprintf(` (for that option, use "muster volume %s")`, verbs[cmp.Or(s.Kind, rank.Backup)])
-}
-
-func (r *restorer) run(ctx context.Context, target, ref string) error {
-	if r.lostOnly {
-		return r.recoverLost(ctx, target, ref)
-	}
-	all, err := client.ListVolumes(ctx, r.volumes)
-	if err != nil {
-		return err
-	}
-	return r.restore(ctx, selectVolumes(all, target), target, ref)
 }
 
 // restore plans all steps before it starts the first. A lost volume without a copy does not hold up the others.
@@ -218,7 +153,7 @@ func selectVolumes(all []*controlpb.VolumeView, target string) []*controlpb.Volu
 func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref string) (s step, err error) {
 	s.name = name
 	backups, unlisted := backupprogress.List(ctx, r.env, name)
-	snapshots, errSnapshots := r.volumes.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name})
+	snapshots, errSnapshots := r.volumes.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name, Node: r.snapshotNode(v)})
 	if v != nil && v.GetBackup().GetLastSuccess() == nil { // there may be no destination
 		unlisted = nil
 	}
@@ -231,7 +166,13 @@ func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref 
 			unlisted = fmt.Errorf("node %s does not respond: repeat this command once it is back or marked down", h.GetHostname())
 		}
 	}
-	ranking := rankCopies(ctx, r.env, name, v, backups, snapshots.GetSnapshots())
+	ranking := rankCopies(ctx, r.env, name, v, backups, slices.Concat(snapshots.GetSnapshots(), namedReplaced(snapshots.GetReplaced(), ref)))
+	if ref != "" && !slices.ContainsFunc(ranking.Copies, func(c rank.Copy) bool { return isNamed(c, ref) }) {
+		// After a recovery, the leader also reads the location of the cluster's backup, which the list does not cover.
+		if named, err := r.preview(ctx, step{name: name, Copy: rank.Copy{Kind: rank.Backup, ID: ref, Label: ref}}); err == nil {
+			return named, nil
+		}
+	}
 	if len(ranking.Copies) == 0 {
 		return s, cmp.Or(unlisted, errNoCopy)
 	}
@@ -253,10 +194,25 @@ func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref 
 	return r.preview(ctx, s)
 }
 
+// snapshotNode returns --node if that node has the volume. Otherwise the option only selects where a backup goes.
+func (r *restorer) snapshotNode(v *controlpb.VolumeView) string {
+	for _, h := range v.GetHolders() {
+		if r.node == h.GetHostname() || r.node == h.GetNodeId() {
+			return r.node
+		}
+	}
+	return ""
+}
+
+// namedReplaced returns the replaced data that ref names. No ranking selects such data, because a user has given it up.
+func namedReplaced(replaced []*nodepb.VolumeSnapshot, ref string) []*nodepb.VolumeSnapshot {
+	return slices.DeleteFunc(replaced, func(s *nodepb.VolumeSnapshot) bool { return ref == "" || s.GetName() != ref && s.GetId() != ref })
+}
+
 // checkBackups fails if the leader doubts the newest backup, and otherwise gives s the leader's choice. Only the leader
 // can check the volume for files, and has the order of the backups after a recovery.
 func (r *restorer) checkBackups(ctx context.Context, s *step, ranking rank.Ranking) error {
-	plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, DryRun: true})
+	plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Node: r.node, DryRun: true})
 	if candidates := plan.GetCandidates(); len(candidates) > 0 {
 		return fmt.Errorf("the newest backup is doubtful, and the safest is %s", candidates[0].GetText())
 	}
@@ -272,17 +228,21 @@ func (r *restorer) checkBackups(ctx context.Context, s *step, ranking rank.Ranki
 func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 	switch s.Kind {
 	case rank.Standby:
+		if r.node != "" {
+			return s, command.Misusef("the best copy is the standby, which stays on its node: omit --node, or name a backup")
+		}
 		plan, err := r.failovers.PlanFailover(ctx, &controlpb.PlanFailoverRequest{Name: s.name})
 		s.Group = plan.GetNames()
 		s.warnings = append(plan.GetWarnings(), volumewatch.StandbyUsedUp(s.name))
 		s.undo = undo.ForChoice(ctx, r.env, s.Group...)
 		return s, err
 	case rank.Backup:
-		plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, DryRun: true})
+		plan, err := r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, Node: r.node, DryRun: true})
 		s.Group = nil
 		for _, v := range plan.GetVolumes() {
 			s.Group = append(s.Group, v.GetName())
 			s.NodeID = v.GetRestore().GetNodeId()
+			s.At = cmp.Or(s.At, v.GetRestore().GetCapturedAt().AsTime())
 		}
 		s.warnings = plan.GetLosses()
 		s.undo = undo.ForBackup(ctx, r.env, plan.GetVolumes())

@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/cli/internal/backupkey"
 	"github.com/muster/muster/cli/internal/provision"
 	"github.com/muster/muster/convert/flags"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	recoverypb "github.com/muster/muster/proto/recovery/v1"
 )
@@ -88,6 +89,15 @@ func (b *Rebuild) Run(ctx context.Context, env *command.Env, source string, host
 		return errors.New(`the cluster is restored, but not everything is back yet: add the other nodes, and see "muster findings"`)
 	}
 	return err
+}
+
+// Read returns the decrypted backup in source, its location, and the access key of that location.
+func (b *Rebuild) Read(ctx context.Context, env *command.Env, source string) (archive []byte, origin *clusterpb.BackupSpec, key []byte, err error) {
+	if archive, err = b.load(ctx, env, source); err != nil {
+		return nil, nil, nil, err
+	}
+	origin, key = b.store.Origin(env, source)
+	return archive, origin, key, nil
 }
 
 // load decrypts the backup, by default with the keys that "backup setup" has stored.

@@ -26,7 +26,7 @@ const (
 	// stallTimeout is how long all restores must be blocked or failing before Follow returns.
 	stallTimeout = 3 * time.Second
 
-	continues = `the restore continues in the background: "muster volume backups restore --status" shows its progress`
+	continues = `the restore continues in the background: "muster backup restore --status" shows its progress`
 )
 
 // ErrBlocked is returned if the remaining restores wait for a user's action.

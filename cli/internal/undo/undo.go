@@ -219,7 +219,11 @@ func (g *Guide) printSnapshot(s *nodepb.VolumeSnapshot, period string, needsNode
 		options = "--node " + s.GetHostname() + " "
 	}
 	text := fmt.Sprintf("The replaced data of %s is kept %s. To bring it back, run:", strings.Join(s.GetGroup(), ", "), period)
-	g.advise(text, fmt.Sprintf("muster volume snapshot restore %s%s %s", options, s.GetVolume(), s.GetName()))
+	restore := "backup restore"
+	if g.views[s.GetVolume()] == nil { // that command needs a manager
+		restore = "volume snapshot restore"
+	}
+	g.advise(text, fmt.Sprintf("muster %s %s%s %s", restore, options, s.GetVolume(), s.GetName()))
 }
 
 // printChoices prints a command for each node whose copies were current, and are now superseded.

@@ -6,6 +6,7 @@ import (
 	"context"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/volume/repokey"
 	"github.com/muster/muster/internal/volume/restic"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/worker"
@@ -28,6 +29,11 @@ func (s Server) TestBackup(r *nodepb.TestBackupRequest, stream nodepb.Repository
 // ListRepository implements RepositoryService.
 func (s Server) ListRepository(ctx context.Context, r *nodepb.ListRepositoryRequest) (*nodepb.ListRepositoryResponse, error) {
 	backups, err := s.Repositories.List(ctx, r.GetRepository())
+	for _, b := range backups {
+		if b.GetId() != r.GetDefinitionOf() { // all definitions together could exceed the size limit of a response
+			delete(b.GetApplication(), repokey.DefinitionEntry)
+		}
+	}
 	return &nodepb.ListRepositoryResponse{Backups: backups}, err
 }
 

@@ -137,7 +137,7 @@ func (s ImageScene) ExpectNo(line, unwanted string) {
 func (s ImageScene) RestoreIn(line string) string {
 	s.T().Helper()
 	out := s.Leader().MusterWith(s.Ctx, "", strings.Fields(line)...)
-	found := regexp.MustCompile(`muster (volume snapshot restore [\w.-]+ [\w.-]+\d)`).FindAllStringSubmatch(out.Out+out.Err, -1)
+	found := regexp.MustCompile(`muster (backup restore [\w.-]+ [\w.-]+\d)`).FindAllStringSubmatch(out.Out+out.Err, -1)
 	if len(found) != 1 {
 		s.T().Fatalf("%s: want one restore command in %+v", line, out)
 	}

@@ -207,7 +207,7 @@ func TestBucketPolicies(t *testing.T) {
 	remote := fmt.Sprintf("export RCLONE_CONFIG=$PWD/rclone.conf; printf '[backups]\\ntype=s3\\nprovider=Minio\\nendpoint=%s\\naccess_key_id=%s\\nsecret_access_key=%s\\n' >rclone.conf\n",
 		endpoint, minio.User, minio.Password)
 	here := strings.NewReplacer("2026-01-05T03:00:00Z", before.UTC().Format(time.RFC3339), "https://s3.example.com", endpoint,
-		"swarm restore", "swarm restore --yes --advertise-addr "+w.Node.Addr.String())
+		"backup restore", "backup restore --yes --advertise-addr "+w.Node.Addr.String())
 	for _, e := range recovery {
 		r := w.Run("exec 2>&1\n" + remote + here.Replace(e.Command))
 		e.Check(t, r.Exit, r.Stdout)

@@ -28,7 +28,7 @@ func TestRestoreIsUndone(t *testing.T) {
 		if r.Exit != 0 || printed == nil {
 			t.Fatalf("%v: %+v, want an undo", args, r)
 		}
-		return append(strings.Fields(printed[1]), "--force")
+		return append(strings.Fields(printed[1]), "--yes")
 	}
 	expectRestored := func(last int) {
 		t.Helper()

@@ -60,7 +60,7 @@ func TestProduction(t *testing.T) {
 	p.followSteps("stack deploy")
 	snapshot := regexp.MustCompile(`before-job\.shop_migrate\.[\d-]+`).FindString(p.follow("stack rollback"))
 	p.replace("before-job.shop_migrate.20270103-101500", snapshot)
-	p.follow("snapshot restore")
+	p.follow("backup restore shop_db")
 	p.sh("muster stack exec web sh -c '! grep oops schema.sql'")
 	p.sh("sed -i /oops/d schema.sql")
 

@@ -84,8 +84,8 @@ func (s *databaseStory) awaitRevision(state string) {
 // restore runs the one restore command that another command prints.
 func (s *databaseStory) restore(advisor string) {
 	s.T.Helper()
-	s.await(advisor + ` 2>&1 | grep -o 'muster volume snapshot restore [^"]*[0-9]' | sort -u >advice && test $(wc -l <advice) = 1`)
-	s.Must(`$(cat advice) --force`)
+	s.await(advisor + ` 2>&1 | grep -o 'muster backup restore [^"]*[0-9]' | sort -u >advice && test $(wc -l <advice) = 1`)
+	s.Must(`$(cat advice) --yes`)
 }
 
 // TestDatabaseSurvivesItsImages gives Postgres a good image, a broken one, and two that damage its data.

@@ -149,6 +149,7 @@ func TestDryRunsFailLikeRealCalls(t *testing.T) {
 		"RebalanceService": {`service:"a_lent"`, `service:"none"`},
 		"FinalizeUpgrade":  {""},
 		"StartRestore":     {`name:"lent"`, `name:"a_none" new_name:"b_data"`},
+		"RestoreStack":     {`name:"lent" backup:"1" stack:"a"`, `name:"a_none" backup:"1" stack:"b"`},
 		"WriteVolatile":    {`document{stack:"a" resource:"leases" name:"l" version:1}`},
 		"WriteDocuments":   {`stack:"a" index:1000000`, `stack:"b" index:1000000`},
 	}

@@ -75,7 +75,7 @@ func withRecreatedVolume(t *testing.T, f func(o *restoreOperator, large string))
 func TestSmallBackupOfARecreatedVolumeNeedsAChoice(t *testing.T) {
 	withRecreatedVolume(t, func(o *restoreOperator, large string) {
 		o.muster("backup restore -y files", 1, "drop in size.*the safest is backup "+large)
-		o.muster("volume backups restore -f files", 1, "volume backups restore files "+large)
+		o.muster("volume backups restore -f files", 1, "backup restore files "+large)
 		o.AwaitFindings("")
 		o.muster("volume backups accept files", 0, large)
 		o.fill("w1", "mistake", "files")

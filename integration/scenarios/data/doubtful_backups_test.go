@@ -31,16 +31,16 @@ func TestClusterRestoreStopsAtDoubtfulBackup(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			with(t, func(o *restoreOperator, good string) {
 				o.do("swarm backup -R key.pub cluster.age")
-				remedy := "volume backups restore data " + good
+				remedy := "backup restore data " + good
 				note := `the newest backup is doubtful[^\n]*` + remedy
 				o.restoreCluster("--rehearse cluster.age", 1, `\n  data: [^\n]*; warning: `+note+`.*Doubtful backups:\n  volume data: `+note)
-				o.muster(remedy, 0, "")
+				o.muster(remedy+" --yes", 0, "")
 				o.expectContent("i1", "latest", "data", "wal")
 				o.muster("swarm leave --force", 0, "")
 
 				o.loseAll()
 				o.restoreCluster("--remove-unreachable cluster.age", 1, "muster: warning: volume data: "+note)
-				o.muster(remedy, 0, "")
+				o.muster(remedy+" --yes", 0, "")
 				o.expectDB("i1", "latest")
 			})
 		})
@@ -49,13 +49,13 @@ func TestClusterRestoreStopsAtDoubtfulBackup(t *testing.T) {
 
 func TestVolumeRestoreStopsAtDoubtfulBackup(t *testing.T) {
 	withFailedTest(t, func(o *restoreOperator, passed string) {
-		remedy := "volume backups restore data " + passed
+		remedy := "backup restore data " + passed
 		o.muster("findings --format json", 0, remedy)
 		o.muster("volume backups restore data", 1, remedy+".*failed its test")
 		o.do("volume backups create data")
 		o.muster("volume backups restore data", 1, remedy+".*failed its test")
-		o.muster("volume backups restore wal", 1, "volume backups restore wal .*failed its test")
-		if out := o.muster(remedy+" --force", 0, ""); strings.Contains(out, "failed its test") {
+		o.muster("volume backups restore wal", 1, "backup restore wal .*failed its test")
+		if out := o.muster("volume backups restore --force data "+passed, 0, ""); strings.Contains(out, "failed its test") {
 			o.T().Errorf("the restore of the backup that passed: %s", out)
 		}
 		o.expectDB("w1", "latest")

@@ -40,13 +40,13 @@ func TestSeparateCopiesHaveNoNewest(t *testing.T) {
 		o.do("volume backups create each")
 		out := o.output("volume backups restore --node w1 each", 1, "separate data on several nodes")
 		o.expectNone(out, "newest available", "to use it")
-		out = o.output("volume choose --empty each", 1, `backup \w+ of the copy on node w1, \d+B, from [^\n]*\n +muster volume backups restore --node w1 each \w+`)
+		out = o.output("volume choose --empty each", 1, `backup \w+ of the copy on node w1, \d+B, from [^\n]*\n +muster backup restore --node w1 each \w+`)
 		o.expectNone(out, "newest")
 		if !strings.Contains(out, "of the copy on node w2, ") {
 			o.T().Errorf("the backup of w2 is not in: %s", out)
 		}
 		o.fill("w1", "later", "each")
-		o.muster(regexp.MustCompile(`volume backups restore --node w1 each \w+`).FindString(out)+" --force", 0, "")
+		o.muster(regexp.MustCompile(`backup restore --node w1 each \w+`).FindString(out)+" --yes", 0, "")
 		o.expectContent("w1", "rows", "each")
 	})
 }

@@ -44,7 +44,7 @@ func TestAdviceLeadsToNewestCopy(t *testing.T) {
 		const restore, copies = "muster backup restore --lost data", `data \(backup, \S+ old, newest; standby on w2, \S+ old\)`
 		o.expectFindings(copies, "newest copy, without the later writes: "+restore+"; If it is permanently lost", "!volume failover")
 		o.expectDiagnosis("db", "later writes: "+restore+".*standby on node w2, from .* ago.*muster volume failover data")
-		r.muster("volume failover --node w1", 1, `backup \w+, from [^\n]*newest.*standby on node w2.*does not use the newest copy of volume data; to use it: muster volume backups restore data.*not confirmed`)
+		r.muster("volume failover --node w1", 1, `backup \w+, from [^\n]*newest.*standby on node w2.*does not use the newest copy of volume data; to use it: muster backup restore data.*not confirmed`)
 		r.muster("volume backups restore data", 1, `backup \w+, from [^\n]*newest.*standby on node w2, from`)
 		r.muster("node rm --force w1", 0, copies+".*later writes: "+restore)
 		time.Sleep(time.Minute)
@@ -191,7 +191,7 @@ func TestRemovalNamesTheOtherCopies(t *testing.T) {
 		standbyOperator{r.volumeOperator}.awaitRound()
 		r.do("volume snapshot create --name before data", "service rm db")
 		time.Sleep(5 * time.Second)
-		r.muster("volume rm data", 0, `deleted with volume data: snapshot before.*deleted with volume data: standby on node w2.*kept .*: muster volume backups restore data`)
+		r.muster("volume rm data", 0, `deleted with volume data: snapshot before.*deleted with volume data: standby on node w2.*kept .*: muster backup restore data`)
 	})
 }
 

@@ -43,10 +43,10 @@ func withEmptiedVolume(t *testing.T, f func(o *restoreOperator, held string)) {
 
 func TestLastBackupOfAnEmptiedVolumeIsHeld(t *testing.T) {
 	withEmptiedVolume(t, func(o *restoreOperator, held string) {
-		remedy := "volume backups restore data " + held
+		remedy := "backup restore data " + held
 		o.muster("findings --format json", 0, remedy)
 		o.muster("volume backups restore data", 1, remedy+".*may lack data")
-		o.do(remedy + " --force")
+		o.do(remedy + " --yes")
 		o.expectDB("w1", "latest")
 		o.awaitBackups("data")
 		o.AwaitFindings("")

@@ -43,7 +43,7 @@ func TestStackRollbackWarnsOnceAboutASnapshot(t *testing.T) {
 			s.Run(strings.Replace(migratingFile, "mode: apply", "mode: notify", 1), deployShop+" --update-images", 0, "")
 		}
 		out := s.Leader().Muster(s.Ctx, "stack", "rollback", "-q", "shop")
-		if out.Status != 0 || strings.Count(out.Err, "volume snapshot restore") != 1 || !strings.Contains(out.Err, "before-job.shop_migrate") {
+		if out.Status != 0 || strings.Count(out.Err, "muster backup restore") != 1 || !strings.Contains(out.Err, "before-job.shop_migrate") {
 			t.Errorf("got %+v, want one restore command", out)
 		}
 	})

@@ -70,7 +70,7 @@ func TestServicesOfATagRollBackTogether(t *testing.T) {
 				s.PassCheck()
 				s.ExpectRelease(s.First)
 				s.Run("", "stack history shop", 0, "image rollback")
-				s.Run("", "findings", 0, "volume snapshot restore shop_data before-job.shop_migrate.")
+				s.Run("", "findings", 0, "backup restore shop_data before-job.shop_migrate.")
 				s.Run("", "service resume --ignore-guards shop_web", 1, "--update-images")
 				s.Run("", "volume snapshot ls --format {{.Held}} shop_data", 0, "true")
 				s.PassCheck()

@@ -96,7 +96,7 @@ func TestEveryMoveOfADigestTakesTheSnapshot(t *testing.T) {
 				if after := s.Snapshots(); len(before) != 1 || len(after) != 2 || !strings.HasSuffix(restore, before[0]) {
 					t.Errorf("snapshots %v, and %v after a rollback that advises %q", before, after, restore)
 				}
-				s.Run("", restore+" --force", 0, "")
+				s.Run("", restore+" --yes", 0, "")
 			})
 		})
 	}
@@ -302,7 +302,7 @@ volumes: {data: {}}`
 		s.Script(s.Registry.Push("db:1", "missing"), executortest.Behaviour{PrepareErr: errdefs.ErrUnavailable})
 		s.Run(file, deployShop, command.ExitRolledBack, "")
 		s.PassCheck()
-		s.Run("", s.RestoreIn("stack rollback -q shop")+" --force", 0, "")
+		s.Run("", s.RestoreIn("stack rollback -q shop")+" --yes", 0, "")
 	})
 }
 
@@ -317,7 +317,7 @@ func TestSnapshotsOfLostWritesDisplaceNone(t *testing.T) {
 		}
 		s.Registry.Push("app:1", "third")
 		s.PassCheck()
-		s.Run("", s.RestoreIn("stack rollback --plan --to 1 shop")+" --force", 0, "")
+		s.Run("", s.RestoreIn("stack rollback --plan --to 1 shop")+" --yes", 0, "")
 
 		for _, version := range []string{"fourth", "fifth"} {
 			s.Registry.Push("app:1", version)

@@ -116,6 +116,8 @@ const (
 
 	LostRestores = Gate(format.Seventh) // a user's restore that ends when the lost data returns
 
+	StackRestores = Gate(format.Seventh) // restores that create a volume with its policy, or read another cluster's backups
+
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 )
 

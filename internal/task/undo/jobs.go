@@ -38,7 +38,7 @@ func JobWarnings(services []*clusterpb.Service, deployed time.Time) (warnings []
 	for _, svc := range services {
 		if slices.ContainsFunc(svc.GetJob().GetRuns(), func(r *clusterpb.JobRun) bool { return isNewWork(svc, r, deployed) }) {
 			warnings = append(warnings, fmt.Sprintf("job %s has completed since the target revision, and its changes to data "+
-				`are not undone: if the earlier version fails on them, use "muster volume snapshot restore"`, svc.GetSpec().GetName()))
+				`are not undone: if the earlier version fails on them, use "muster backup restore"`, svc.GetSpec().GetName()))
 		}
 	}
 	slices.Sort(warnings)

@@ -18,5 +18,5 @@ func LastPassed(name string, tests *clusterpb.BackupTestStatus) string {
 
 // Command returns the command that restores a backup.
 func Command(name, id string) string {
-	return fmt.Sprintf("muster volume backups restore %s %.8s", name, id)
+	return fmt.Sprintf("muster backup restore %s %.8s", name, id)
 }

@@ -12,9 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/restrict"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 )
 
 // CompareSnapshots orders snapshots by volume, oldest first.
@@ -48,14 +50,20 @@ func RestoreTargets(r *nodepb.RestoreVolumeSnapshotRequest) []string {
 	return r.GetTargets()
 }
 
-// CopySpec returns the spec of a volume that is created from a snapshot. It has the source's size limit, and the labels
-// that keep it in the source's scope. It belongs to no claim or Compose project, and has no backup or standby settings.
+// CopySpec returns the spec of a volume that is created from a snapshot or a backup of another one. It has the source's
+// size limit and labels, but no settings and no owner. A name with the prefix of the source's stack keeps it in that scope.
 func CopySpec(source *clusterpb.VolumeSpec, name string) *clusterpb.VolumeSpec {
 	labels := maps.Clone(Replace(source.GetLabels(), nil))
 	maps.DeleteFunc(labels, func(key, _ string) bool {
 		return slices.ContainsFunc([]string{"muster.kube.", "com.docker.compose.", "com.docker.volume."},
 			func(prefix string) bool { return strings.HasPrefix(key, prefix) })
 	})
+	scope := cmp.Or(labels[stack.Label], labels[restrict.ScopeLabel])
+	delete(labels, stack.Label)
+	delete(labels, restrict.ScopeLabel)
+	if scope != "" && strings.HasPrefix(name, scope+"_") {
+		labels[restrict.ScopeLabel] = scope
+	}
 	return &clusterpb.VolumeSpec{Name: name, Labels: labels, Options: source.GetOptions()}
 }
 

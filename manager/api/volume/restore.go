@@ -98,7 +98,7 @@ func restoreTarget(st *state.State, r *controlpb.RestoreVolumeRequest) (*cluster
 	}
 	v := cmp.Or(view(st, name), &controlpb.VolumeView{Volume: plain})
 	if volume.Restoring(v.GetVolume()) {
-		return nil, nil, errtext.Preconditionf(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, name)
+		return nil, nil, errtext.Preconditionf(`volume %s is already being restored: wait, or run "muster backup restore --cancel %[1]s"`, name)
 	}
 	n, err := nodeOf(st, v, r.GetNode())
 	if err != nil {

@@ -225,7 +225,7 @@ func restoreCommand(st *state.State, nodeID, name, snapshot string) string {
 	if n, _ := st.Node(nodeID); len(state.VolumeHolders(st, name)) > 1 && state.SoleVolumeHolder(st, name) == nil {
 		flag = "--node " + lifecycle.NodeName(n) + " "
 	}
-	return fmt.Sprintf("muster volume snapshot restore %s%s %s", flag, name, snapshot)
+	return fmt.Sprintf("muster backup restore %s%s %s", flag, name, snapshot)
 }
 
 // departure returns the spec that last replaced a version of a service, or nil. If the service has returned to the version

@@ -76,7 +76,7 @@ func (c *Case) copyRemedies(name string) (lines []string) {
 	v, _ := c.state.Volume(name)
 	switch {
 	case volume.Restoring(v):
-		lines = []string{"Follow the restore: muster volume backups restore --status"}
+		lines = []string{"Follow the restore: muster backup restore --status"}
 	case !state.RecordsCopies(c.state): // the task's status names the remedy
 		return nil
 	case len(candidates) > 1:

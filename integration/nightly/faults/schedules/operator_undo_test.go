@@ -25,7 +25,7 @@ func (o *operator) restoreAndUndo() {
 	}
 	o.replace(restore, func() cluster.Output {
 		out := o.muster("volume backups restore -q --force data %.8s", b.GetId())
-		printed = regexp.MustCompile(`muster (volume snapshot restore .*before-restore\S+)`).FindStringSubmatch(out.Err)
+		printed = regexp.MustCompile(`muster (backup restore .*before-restore\S+)`).FindStringSubmatch(out.Err)
 		return out
 	})
 	if printed == nil {
@@ -33,6 +33,6 @@ func (o *operator) restoreAndUndo() {
 		return
 	}
 	o.replace(&offer{node: home, accepts: func(v version) bool { return v == last }}, func() cluster.Output {
-		return o.risk(3*time.Second, "%s --force", printed[1])
+		return o.risk(3*time.Second, "%s --yes", printed[1])
 	})
 }

@@ -17,7 +17,7 @@ var olderBackupAction = action{
 	func(o *operator) bool { return canRehearse(o) && !isEmptied(o) && !o.data.emptied }, (*operator).restoreAfterFailedTest,
 }
 
-var offeredRestore = regexp.MustCompile(`volume backups restore data \w{8}\b`)
+var offeredRestore = regexp.MustCompile(`backup restore data \w{8}\b`)
 
 // restoreAfterFailedTest restores, on a spare host, a state that has neither verdict.
 func (o *operator) restoreAfterFailedTest() {
@@ -74,7 +74,7 @@ func (o *operator) finishRecovery(h *host, out cluster.Output) bool {
 	if !strings.Contains(out.Err, "retrying after an error") { // no node of the copy can run the database
 		return false
 	}
-	return o.succeeded(o.musterOn(h, offeredRestore.FindString(out.Out)))
+	return o.succeeded(o.musterOn(h, offeredRestore.FindString(out.Out)+" --yes"))
 }
 
 func TestOperatorRestoresOlderStateAfterFailedTest(t *testing.T) {

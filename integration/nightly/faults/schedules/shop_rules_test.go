@@ -141,12 +141,12 @@ func (s *shop) recoverOrders(earlier []string) error {
 	held := strings.Fields(s.muster("volume snapshot ls --format {{if(.Held)}}{{.Name}}{{end}} shop_data").Out)
 	if s.intervened { // a change ends the finding with the advice, and a rollback may return to a much earlier version
 		for _, name := range held {
-			s.advice = append(s.advice, "volume snapshot restore shop_data "+name)
+			s.advice = append(s.advice, "backup restore shop_data "+name)
 		}
 	}
 	err := fmt.Errorf("%w: no command names a snapshot", errRowMissing)
 	for _, command := range s.advice {
-		s.muster(command + " --force")
+		s.muster(command + " --yes")
 		if err = expectStored(earlier, s.nodes, "shop_data"); err == nil {
 			break
 		}

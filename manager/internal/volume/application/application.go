@@ -96,7 +96,7 @@ func (a Application) Record() map[string]string {
 		name := svc.GetSpec().GetName()
 		var settings []byte
 		for _, c := range svc.GetSpec().GetTask().GetContainers() {
-			record[strings.TrimSuffix(kindImage+"/"+name+"/"+c.GetName(), "/")] = imageOf(svc, c)
+			record[strings.TrimSuffix(kindImage+"/"+name+"/"+c.GetName(), "/")] = ImageOf(svc, c)
 			settings = fmt.Appendf(settings, "%q %q %q\n", c.GetCommand(), c.GetArgs(), slices.Sorted(slices.Values(c.GetEnv())))
 		}
 		var files []string
@@ -119,7 +119,8 @@ func fileKey(f *clusterpb.ResolvedFile) string {
 	return kindConfig + "/" + f.GetName()
 }
 
-func imageOf(svc *clusterpb.Service, c *clusterpb.ContainerSpec) string {
+// ImageOf returns the image of a container, with its digest if that is known.
+func ImageOf(svc *clusterpb.Service, c *clusterpb.ContainerSpec) string {
 	name, _, _ := strings.Cut(c.GetImage(), "@")
 	for _, i := range svc.GetImages() {
 		if _, digest, pinned := strings.Cut(i.GetPinned(), "@"); pinned && i.GetImage() == c.GetImage() {
@@ -185,7 +186,7 @@ func (a Application) differences(then map[string]string) (found []string) {
 			found = append(found, "service "+name+" is missing")
 		case !exists || value == then[key]:
 		case kind == kindImage:
-			found = append(found, imageDifference(name, then[key], value)...)
+			found = append(found, ImageDifference(name, then[key], value)...)
 		case now[keyID] != then[keyID]:
 		case kind == kindSettings:
 			found = append(found, "service "+name+" had other settings")
@@ -196,8 +197,8 @@ func (a Application) differences(then map[string]string) (found []string) {
 	return found
 }
 
-// imageDifference compares digests if both are known, and otherwise names.
-func imageDifference(container, then, now string) []string {
+// ImageDifference compares digests if both are known, and otherwise names.
+func ImageDifference(container, then, now string) []string {
 	oldName, oldDigest, _ := strings.Cut(then, "@")
 	newName, newDigest, _ := strings.Cut(now, "@")
 	pinned := oldDigest != "" && newDigest != ""

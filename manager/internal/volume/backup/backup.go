@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/manager/internal/volume/application"
+	"github.com/muster/muster/manager/internal/volume/definition"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -180,12 +181,15 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 			t[name] = result{TransferUpdate: &backuppb.TransferUpdate{Result: r.GetResult(), Pause: r.GetPause()}}
 		}
 	}
-	setApplication(request, s.coverApplication(ctx, members))
+	record := s.coverApplication(ctx, members)
+	setApplication(request, func(name string) map[string]string {
+		return definition.AddTo(record, s.cfg.Store.State(), name)
+	})
 	err := repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, receive)
 	if !text.IsUnknownField(err) {
 		return err
 	}
-	setApplication(request, nil) // a node of an earlier release
+	setApplication(request, func(string) map[string]string { return nil }) // a node of an earlier release
 	return repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, receive)
 }
 
@@ -202,9 +206,9 @@ func (s *Scheduler) coverApplication(ctx context.Context, members []*source) map
 	return application.Of(s.cfg.Store.State(), names...).Record()
 }
 
-func setApplication(request *nodepb.BackUpVolumesRequest, record map[string]string) {
+func setApplication(request *nodepb.BackUpVolumesRequest, recordOf func(name string) map[string]string) {
 	for _, v := range request.GetVolumes() {
-		v.Application = record
+		v.Application = recordOf(v.GetName())
 	}
 }
 

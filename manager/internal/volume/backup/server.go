@@ -21,6 +21,7 @@ import (
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -52,6 +53,7 @@ func lastBackups(st *state.State) (found []*backuppb.VolumeBackup) {
 		if series := lastBackup(set); series != nil {
 			found = append(found, &backuppb.VolumeBackup{
 				Name: set.GetName(), Backup: backupOf(series.GetStatus().GetLastSuccess()), Former: !currentSeries(st, set)[series.GetId()],
+				Stack: series.GetLabels()[stack.Label],
 			})
 		}
 	}

@@ -256,14 +256,14 @@ func (l *lister) addSnapshots() {
 }
 
 func (l *lister) addSnapshot(s *nodepb.VolumeSnapshot) *controlpb.ListedCopy {
-	ref, options := cmp.Or(s.GetName(), s.GetId()), "--node "+s.GetHostname()
-	if volume.Superseded(l.volume, s.GetNodeId()) {
-		options += " --to NAME"
+	ref, restore := cmp.Or(s.GetName(), s.GetId()), "backup restore --node "+s.GetHostname()
+	if volume.Superseded(l.volume, s.GetNodeId()) { // "backup restore --to" copies only backups
+		restore = "volume snapshot restore --node " + s.GetHostname() + " --to NAME"
 	}
 	listed := &controlpb.ListedCopy{
 		Kind: kindSnapshot, Hostname: s.GetHostname(), At: s.GetCreatedAt(),
 		Text:    fmt.Sprintf("snapshot %s on node %s, from %s", ref, s.GetHostname(), l.when(s.GetCreatedAt())),
-		Command: fmt.Sprintf("muster volume snapshot restore %s %s %s", options, l.name, ref),
+		Command: fmt.Sprintf("muster %s %s %s", restore, l.name, ref),
 	}
 	l.list = append(l.list, listed)
 	l.setSize(listed, s.GetSizeBytes())
@@ -312,7 +312,7 @@ func (l *lister) addSeparateBackups(c *clusterpb.VolumeCopy) {
 			note += ", " + formatSize(b.GetSizeBytes())
 		}
 		listed := l.addBackup(b, note, "")
-		listed.Command = fmt.Sprintf("muster volume backups restore --node %s %s %.8s", target, l.name, b.GetName())
+		listed.Command = fmt.Sprintf("muster backup restore --node %s %s %.8s", target, l.name, b.GetName())
 		return listed
 	})
 }
@@ -341,7 +341,7 @@ func (l *lister) addLast(series *clusterpb.BackupSeries, add func(b *clusterpb.B
 func (l *lister) addBackup(b *clusterpb.BackupAttempt, note, id string) *controlpb.ListedCopy {
 	listed := &controlpb.ListedCopy{
 		Kind: kindBackup, At: b.GetAt(), Text: fmt.Sprintf("backup %.8s%s, from %s", b.GetName(), note, l.when(b.GetAt())),
-		Command: strings.TrimSpace(fmt.Sprintf("muster volume backups restore %s %.8s", l.name, id)),
+		Command: strings.TrimSpace(fmt.Sprintf("muster backup restore %s %.8s", l.name, id)),
 	}
 	l.list = append(l.list, listed)
 	return listed

@@ -37,7 +37,7 @@ func TestBackupsOfAVolume(t *testing.T) {
 		l.addBackups()
 		var got []string
 		for _, c := range l.list {
-			got = append(got, strings.TrimPrefix(c.GetCommand(), "muster volume backups restore "))
+			got = append(got, strings.TrimPrefix(c.GetCommand(), "muster backup restore "))
 		}
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)

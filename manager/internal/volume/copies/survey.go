@@ -90,10 +90,10 @@ func commands(st *state.State, best map[string]*controlpb.ListedCopy, node strin
 			others = append(others, fmt.Sprintf("%s (blocked: %s)", c.GetCommand(), c.GetObstacle()))
 		case c.GetKind() == kindStandby:
 			failovers = append(failovers, c.GetCommand())
-		case strings.Contains(c.GetCommand(), " --node "): // "backup restore" cannot select one of several separate copies
+		case strings.Contains(c.GetCommand(), " --node "): // a snapshot, or one of several separate copies
 			others = append(others, c.GetCommand())
 		default: // the data may have returned when the advice is read
-			others = append(others, strings.Replace(c.GetCommand(), "volume backups restore", "backup restore --lost", 1))
+			others = append(others, strings.Replace(c.GetCommand(), "backup restore", "backup restore --lost", 1))
 		}
 		seen[key] = true
 	}

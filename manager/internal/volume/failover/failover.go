@@ -117,7 +117,7 @@ func (p *Plan) check(c Checker) error {
 		v, _ := p.state.Volume(name)
 		switch replaced := volume.On(p.Target, name); {
 		case volume.Restoring(v):
-			return errtext.Preconditionf(`volume %s is being restored: cancel that first with "muster volume backups restore --cancel %[1]s"`, name)
+			return errtext.Preconditionf(`volume %s is being restored: cancel that first with "muster backup restore --cancel %[1]s"`, name)
 		case volume.IsExternal(replaced.GetSpec()):
 			return errtext.Preconditionf("node %s has another volume %s, which is not on its disk: remove it there first", hostname, name)
 		case volume.HasData(replaced):

@@ -1,19 +1,16 @@
-// Package repository derives the locations and passwords of the backup repositories from the cluster's backup key.
-// Stored backups depend on both derivations, so neither may change. A [Client] lets nodes work on the repositories.
+// Package repository locates the cluster's backup repositories. A [Client] lets nodes work on them.
 package repository
 
 import (
-	"crypto/hkdf"
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/rehearsal"
+	"github.com/muster/muster/internal/volume/repokey"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/spec"
@@ -42,28 +39,33 @@ func Of(st *state.State, destination *clusterpb.BackupSpec, name string) (*nodep
 		if err := spec.ValidateVolume(&clusterpb.VolumeSpec{Name: name}); err != nil {
 			return nil, err
 		}
-		dir = "volumes/" + name
+		dir = repokey.VolumeDir(name)
 	}
 	if err := Check(st, destination); err != nil {
 		return nil, err
 	}
-	key := st.Secrets().GetBackupKey()
-	if len(key) == 0 {
+	if len(st.Secrets().GetBackupKey()) == 0 {
 		return nil, errdefs.ErrNotFound.WithMessage("the cluster has no backups of volumes or images yet")
 	}
-	var all []*nodepb.Repository_Former // newest first
-	for _, key := range slices.Backward(slices.Concat(st.Secrets().GetFormerBackupKeys(), [][]byte{key})) {
-		password, err := hkdf.Expand(sha256.New, key, dir, sha256.Size)
-		if err != nil {
-			return nil, err
-		}
-		// Each key has its own repositories, because a new password would leave restic's master key unchanged. Also, a
-		// cluster that is restored from a backup without a key gets another key, and must not touch the old repositories.
-		keyID := sha256.Sum256(key)
-		all = append(all, &nodepb.Repository_Former{Path: fmt.Sprintf("%s-%x/%s", st.Cluster().GetId(), keyID[:4], dir), Password: hex.EncodeToString(password)})
+	locations, err := repokey.Locations(st.Cluster().GetId(), st.Secrets(), dir)
+	if err != nil {
+		return nil, err
 	}
 	s3Key, _ := state.BackupSecret(st, destination)
-	return &nodepb.Repository{Spec: destination, Path: all[0].GetPath(), Password: all[0].GetPassword(), S3Key: s3Key, Former: all[1:]}, nil
+	return At(&clusterpb.ForeignRepository{Origin: destination, OriginKey: s3Key, Locations: locations}), nil
+}
+
+// At returns the repository that has the given locations.
+func At(from *clusterpb.ForeignRepository) *nodepb.Repository {
+	r := &nodepb.Repository{Spec: from.GetOrigin(), S3Key: from.GetOriginKey()}
+	for i, l := range from.GetLocations() {
+		if i == 0 {
+			r.Path, r.Password = l.GetPath(), l.GetPassword()
+		} else {
+			r.Former = append(r.Former, &nodepb.Repository_Former{Path: l.GetPath(), Password: l.GetPassword()})
+		}
+	}
+	return r
 }
 
 // RecipientsDigest identifies the public keys that passwords are encrypted to.

@@ -55,6 +55,8 @@ type listing struct {
 	unreadable string
 	// peers are the existing volumes that any backup was captured with. Only a restore in place sets them.
 	peers []string
+	// foreign is set for the repository of another cluster.
+	foreign *controlpb.ForeignBackups_Volume
 }
 
 // list reads a repository on a node. Data that the restore of the cluster has left behind is read from the origin, unless
@@ -159,7 +161,7 @@ func (c catalog) checkReadable() error {
 	for _, name := range slices.Sorted(maps.Keys(c)) {
 		if damaged := c[name].unreadable; damaged != "" {
 			return errtext.Preconditionf(`backup %.8s of volume %s is damaged, and may be the newest: `+
-				`select one from "muster volume backups ls %[2]s", and run "muster volume backups restore %[2]s BACKUP"`, damaged, name)
+				`select one from "muster volume backups ls %[2]s", and run "muster backup restore %[2]s BACKUP"`, damaged, name)
 		}
 	}
 	return nil

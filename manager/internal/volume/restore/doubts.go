@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/internal/volume/doubt"
 	"github.com/muster/muster/internal/volume/mark"
+	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/rank"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
@@ -37,7 +38,7 @@ type directory struct {
 // inspectedCatalog is [Restorer.catalogFor], with the volume's directory if the request has no ID.
 func (s *Restorer) inspectedCatalog(ctx context.Context, st *state.State, r *controlpb.StartRestoreRequest) (catalog, error) {
 	c, err := s.catalogFor(ctx, st, r)
-	if err != nil || r.GetBackup() != "" {
+	if isCurrent := r.GetForeign() == nil && r.GetBefore() == nil; err != nil || r.GetBackup() != "" || !isCurrent {
 		return c, err
 	}
 	name, volumes := r.GetName(), &volumeapi.Server{Store: s.cfg.Store, Node: s.cfg.Node}
@@ -82,8 +83,11 @@ func (c catalog) repositories() map[string]rank.Repository {
 func (c catalog) withSettings(st *state.State) map[string]rank.Repository {
 	all, policies := c.repositories(), state.VolumeProtections(st)
 	for member, r := range all {
-		set, _ := state.BackupSet(st, member)
+		set := c[member].backupSet(st, member)
 		r.CreatedAt, r.AllowShrink = repository.CreationTimes(set), policies[member].GetAllowShrink()
+		if series := set.GetSeries(); c[member].foreign != nil && len(series) > 0 {
+			r.AllowShrink = series[len(series)-1].GetLabels()[policy.ShrinkLabel] == "allow"
+		}
 		all[member] = r
 	}
 	return all
@@ -116,7 +120,7 @@ func (c catalog) choice(st *state.State, name string, now time.Time) (candidates
 func (c choice) describe(r *controlpb.StartRestoreRequest) string {
 	var flags string
 	if r.GetForce() {
-		flags += " --force"
+		flags += " --yes"
 	}
 	if r.GetNode() != "" {
 		flags += " --node " + r.GetNode()
@@ -158,7 +162,7 @@ func recordedDoubt(st *state.State, name string, now time.Time) string {
 	for _, c := range state.VolumeCopies(st, name) {
 		recorded := map[string]rank.Repository{name: repository.Recorded(st, set, state.BackupSeriesOf(set, c))}
 		if rank.Copies(rank.Input{Name: name, Repositories: recorded, Now: now}).Doubtful != nil {
-			return `the last recorded backup is doubtful: "muster volume backups restore --status" shows the candidates`
+			return `the last recorded backup is doubtful: "muster backup restore --status" shows the candidates`
 		}
 	}
 	return ""

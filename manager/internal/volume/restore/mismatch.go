@@ -26,7 +26,7 @@ func storedMismatch(st *state.State, name string, b *nodepb.RepositoryBackup) st
 func (c catalog) mismatchNotes(st *state.State, r *controlpb.StartRestoreRequest) (notes []string) {
 	set, _ := c.newest(r.GetName())
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		if note := mismatch(st, name, set[name]); note != "" && r.GetNewName() == "" {
+		if note := mismatch(st, name, set[name]); note != "" && isInPlace(r) {
 			notes = append(notes, note)
 		}
 	}

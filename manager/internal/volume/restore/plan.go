@@ -194,8 +194,8 @@ func (op operation) newerData(st *state.State) string {
 		case n != nil && !reachable(st, n):
 			down = append(down, n)
 		case round != nil:
-			return fmt.Sprintf(`node %s has a standby from %s: to use it, run "muster volume backups restore --cancel %s" and "muster volume failover %[3]s"; `+
-				`to use the backup, run "muster volume backups restore %[3]s"`, lifecycle.NodeName(n), round.GetCapturedAt().AsTime().Format(time.RFC3339), name)
+			return fmt.Sprintf(`node %s has a standby from %s: to use it, run "muster backup restore --cancel %s" and "muster volume failover %[3]s"; `+
+				`to use the backup, run "muster backup restore %[3]s BACKUP"`, lifecycle.NodeName(n), round.GetCapturedAt().AsTime().Format(time.RFC3339), name)
 		}
 	}
 	if len(down) == 0 {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/writer"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -22,7 +21,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
-	nodepb "github.com/muster/muster/proto/node/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/volume"
@@ -36,13 +34,16 @@ func checkRequest(st *state.State, r *controlpb.StartRestoreRequest) error {
 			return err
 		}
 	}
+	if err := checkTargets(r); err != nil {
+		return err
+	}
 	if v := volumeapi.Named(st, r.GetNewName()); v != nil && !isPlaceholder(v) {
 		return fmt.Errorf("there is already a volume %s: choose another name: %w", v.GetId(), errdefs.ErrAlreadyExists)
 	}
 	if r.GetIfLost() && !copies.Lost(st, r.GetName()) {
 		return errtext.Preconditionf("volume %s is not lost", r.GetName())
 	}
-	if separate := state.VolumeCopies(st, r.GetName()); len(separate) > 1 && r.GetBackup() == "" {
+	if separate := state.VolumeCopies(st, r.GetName()); len(separate) > 1 && r.GetBackup() == "" && r.GetForeign() == nil {
 		return errtext.Preconditionf(`%d nodes have a separate copy of volume %s: specify one of the backups that "muster volume backups ls %[2]s" lists`, len(separate), r.GetName())
 	}
 	return nil
@@ -63,9 +64,9 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 		return nil, nil, err
 	}
 	sources := slices.Sorted(maps.Keys(set))
-	names := sources
-	if r.GetNewName() != "" {
-		names = []string{r.GetNewName()}
+	var names []string
+	for _, source := range sources {
+		names = append(names, targetName(r, source))
 	}
 	target, err := targetOf(st, names, r.GetNode(), set[r.GetName()].GetHostname(), now)
 	if err != nil {
@@ -85,13 +86,17 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 			AwaitsLease: !r.GetHostOff() && standby.IsLeased(st, name) && v.GetStandby().GetSource() != target.GetId(),
 		}}
 		c[source].assign(item.GetTo(), set[source])
-		if name == source {
+		if isInPlace(r) {
 			item.To.Mismatch = storedMismatch(st, name, set[source])
 		}
+		item.Foreign = c[source].foreign.GetRepository()
+		from := origin{r, source, set[source], c[source].backupSet(st, source)}
 		if v == nil {
-			item.Spec = newSpec(st, name, source, set[source])
+			item.Spec, item.Policy = from.newVolume(st)
+		} else {
+			err = from.checkExisting(st, v)
 		}
-		if err := cmp.Or(spec.ValidateVolume(item.GetSpec()), checkRestorable(v)); err != nil {
+		if err := cmp.Or(err, spec.ValidateVolume(item.GetSpec()), checkRestorable(v)); err != nil {
 			return nil, nil, err
 		}
 		items = append(items, item)
@@ -105,7 +110,7 @@ func checkRestorable(v *clusterpb.Volume) error {
 	case volume.IsExternal(v.GetSpec()):
 		return errtext.Preconditionf("volume %s is not stored on a node's disk: restore it under a new name with --to", v.GetId())
 	case volume.Restoring(v) && (!r.GetAutomatic() || r.GetPhase() == volume.RestoreInstalling):
-		return errtext.Preconditionf(`volume %s is already being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, v.GetId())
+		return errtext.Preconditionf(`volume %s is already being restored: wait, or run "muster backup restore --cancel %[1]s"`, v.GetId())
 	}
 	return nil
 }
@@ -157,25 +162,4 @@ func lossesOf(st *state.State, name string, target *clusterpb.Node) (losses []st
 		losses = append(losses, writer.UnreachableWarning(name, lifecycle.NodeName(n)))
 	}
 	return losses
-}
-
-// newSpec returns the spec of a volume that a restore creates. It has the source's size limit, and the labels that keep
-// it in the source's scope. It belongs to no claim, and a copy under a new name has no backup or standby settings.
-func newSpec(st *state.State, name, source string, b *nodepb.RepositoryBackup) *clusterpb.VolumeSpec {
-	labels := b.GetVolumeSpec().GetLabels()
-	set, _ := state.BackupSet(st, source)
-	for _, series := range set.GetSeries() {
-		if series.GetId() == b.GetSeries() { // a node's copy has only the labels that it was created with
-			labels = series.GetLabels()
-		}
-	}
-	if name != source {
-		labels = policy.Replace(labels, nil)
-	}
-	s := &clusterpb.VolumeSpec{Name: name, Labels: maps.Clone(labels)}
-	maps.DeleteFunc(s.GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "muster.kube.") })
-	if size := b.GetVolumeSpec().GetOptions()[volume.SizeOption]; size != "" {
-		s.Options = map[string]string{volume.SizeOption: size}
-	}
-	return s
 }

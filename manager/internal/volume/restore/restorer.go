@@ -42,7 +42,7 @@ type Config struct {
 	Log  *slog.Logger
 }
 
-// Restorer carries out the restores in the state, and implements RestoreService.
+// Restorer carries out the restores in the state, and implements the calls of RestoreService for volumes.
 type Restorer struct {
 	controlpb.UnimplementedRestoreServiceServer
 

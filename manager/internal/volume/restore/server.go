@@ -42,14 +42,14 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
 		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.failedTest(r.GetName()))
 		leases, errLeases := s.leaseWarnings(ctx, st, change)
-		notes = slices.Concat(notes, leases, c.mismatchNotes(st, r))
+		notes = slices.Concat(notes, leases, c.mismatchNotes(st, r), c.targetNotes(st, r))
 		if r.GetBackup() == "" {
 			candidates = c.choice(st, r.GetName(), time.Now())
 		}
-		if candidates != nil {
+		if candidates != nil && len(r.GetTargets()) == 0 {
 			notes = append(notes, candidates.describe(r))
 		}
-		if len(losses) > 0 {
+		if len(losses) > 0 || r.GetDryRun() && len(r.GetTargets()) > 0 {
 			losses = append(losses, notes...)
 		}
 		return change, cmp.Or(err, errLeases)
@@ -68,7 +68,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 		if r.GetDryRun() {
 			resp.Losses, resp.Candidates = losses, candidates
 		}
-		for _, v := range operationOf(st, cmp.Or(r.GetNewName(), r.GetName())) {
+		for _, v := range operationOf(st, targetName(r, r.GetName())) {
 			resp.Volumes = append(resp.Volumes, s.view(st, v.GetId(), v.GetRestore()))
 		}
 		return resp, nil
@@ -94,15 +94,14 @@ func operationOf(st *state.State, name string) (op operation) {
 	return op
 }
 
-// catalogFor lists the backups that a request may mean, and those of the volumes that were captured with them. It omits
-// a removed volume, unless the requested volume was removed too.
+// catalogFor lists the backups that a request may mean, and those of the volumes that were captured with them.
 func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb.StartRestoreRequest) (catalog, error) {
 	name := r.GetName()
-	l, err := s.list(ctx, st, s.cfg.Store.ID(), name)
+	l, err := s.listFor(ctx, st, r, name)
 	if err != nil {
 		return nil, err
 	}
-	if r.GetNewName() == "" {
+	if isInPlace(r) {
 		l.peers = existingMembers(st, l.backups)
 	}
 	if r.GetBackup() != "" {
@@ -122,15 +121,24 @@ func (s *Restorer) catalogFor(ctx context.Context, st *state.State, r *controlpb
 	}
 	for _, b := range l.backups {
 		for _, member := range b.GetGroup() {
-			if _, listed := c[member]; listed || volumeapi.Named(st, member) == nil && volumeapi.Named(st, name) != nil {
+			if _, listed := c[member]; listed || !includes(st, r, member) {
 				continue
 			}
-			if c[member], err = s.list(ctx, st, s.cfg.Store.ID(), member); err != nil {
+			if c[member], err = s.listFor(ctx, st, r, member); err != nil {
 				return nil, err
 			}
 		}
 	}
 	return c, nil
+}
+
+// includes reports whether a request restores another volume of its capture. A restore in place omits a removed volume,
+// unless the requested volume was removed too.
+func includes(st *state.State, r *controlpb.StartRestoreRequest, member string) bool {
+	if !isInPlace(r) {
+		return r.GetTargets()[member] != ""
+	}
+	return volumeapi.Named(st, member) != nil || volumeapi.Named(st, r.GetName()) == nil
 }
 
 // existingMembers returns the names in the groups of backups, without those of removed volumes.

@@ -103,7 +103,7 @@ func (s *Restorer) transfer(ctx context.Context, op operation) (installed []*clu
 			return n.GetId() == r.GetNodeId() && volume.On(n, v.GetId()).GetStandalone()
 		})
 		if !r.GetFromSnapshot() {
-			if target.Repository, err = repositoryOf(st, own.GetSource(), own.GetFromOrigin()); err != nil {
+			if target.Repository, err = sourceOf(st, v); err != nil {
 				return nil, err
 			}
 		}

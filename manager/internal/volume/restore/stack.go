@@ -1,0 +1,125 @@
+package restore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/repokey"
+	"github.com/muster/muster/manager/api/service"
+	stackapi "github.com/muster/muster/manager/api/stack"
+	"github.com/muster/muster/manager/internal/volume/definition"
+	"github.com/muster/muster/manager/internal/volume/repository"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// Server implements RestoreService.
+type Server struct {
+	*Restorer
+
+	// Stacks deploys a definition, with the admission and the authorization of any other deploy.
+	Stacks stackapi.Server
+}
+
+// RestoreStack deploys the definition in a backup, or compares a stack with it. The secrets never leave the leader.
+func (s Server) RestoreStack(ctx context.Context, r *controlpb.RestoreStackRequest) (*controlpb.RestoreStackResponse, error) {
+	d, err := s.definition(ctx, s.cfg.Store.State(), r)
+	if err != nil {
+		return nil, err
+	}
+	if r.GetForeign() == nil && !isRecordedOwner(s.cfg.Store.State(), r.GetName(), d.Stack()) {
+		return nil, errdefs.ErrNotFound.WithMessage("volume " + r.GetName() + " has left the stack of that backup")
+	}
+	resp := new(controlpb.RestoreStackResponse)
+	if !r.GetCompareOnly() {
+		if resp.Plan, err = s.deploy(ctx, d, r); err != nil || r.GetDryRun() {
+			return resp, err
+		}
+	}
+	resp.Warnings = d.Differences(s.cfg.Store.State(), r.GetStack())
+	return resp, nil
+}
+
+// isRecordedOwner reports whether a series of a volume's backups has a stack's label. A request is authorized for those
+// stacks only, because the authorization cannot read a definition.
+func isRecordedOwner(st *state.State, name, stackName string) bool {
+	set, _ := state.BackupSet(st, name)
+	return slices.ContainsFunc(set.GetSeries(), func(series *clusterpb.BackupSeries) bool { return series.GetLabels()[stack.Label] == stackName })
+}
+
+// deploy is like a rollback: it overwrites drift, and prunes the objects that were added later.
+func (s Server) deploy(ctx context.Context, d definition.Definition, r *controlpb.RestoreStackRequest) (*controlpb.StackPlan, error) {
+	if d.Stack() != r.GetStack() {
+		return nil, errtext.Invalidf("the backup of volume %s has another stack than %s", r.GetName(), text.Quote(r.GetStack()))
+	}
+	stacks := s.Stacks
+	stacks.Images = recordedImages{current: s.Stacks.Images, definition: d}
+	resp, err := stacks.Apply(ctx, &controlpb.ApplyRequest{
+		Stack: r.GetStack(), Objects: d.GetObjects(), Source: d.GetSource(), Inputs: d.GetInputs(), Plan: r.GetDryRun(),
+		Prune: true, OnDrift: controlpb.OnDrift_ON_DRIFT_OVERWRITE, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, UpdateImages: true,
+	})
+	return resp.GetPlan(), err
+}
+
+func (s Server) definition(ctx context.Context, st *state.State, r *controlpb.RestoreStackRequest) (definition.Definition, error) {
+	repo, keys, err := definitionSource(st, r)
+	if err != nil {
+		return definition.Definition{}, err
+	}
+	var list *nodepb.ListRepositoryResponse
+	self, _ := st.Node(s.cfg.Store.ID())
+	err = s.nodes.Call(self, func(node nodepb.RepositoryServiceClient) (err error) {
+		list, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo, DefinitionOf: r.GetBackup()})
+		return err
+	})
+	if err != nil {
+		return definition.Definition{}, err
+	}
+	for _, b := range list.GetBackups() {
+		if b.GetId() == r.GetBackup() {
+			return definition.In(b, keys)
+		}
+	}
+	return definition.Definition{}, fmt.Errorf("%s is not among the backups of volume %s: %w", text.Quote(r.GetBackup()), r.GetName(), errdefs.ErrNotFound)
+}
+
+func definitionSource(st *state.State, r *controlpb.RestoreStackRequest) (repo *nodepb.Repository, keys [][]byte, err error) {
+	if r.GetForeign() != nil {
+		v, err := foreignVolume(st, r.GetForeign(), r.GetName())
+		return repository.At(v.GetRepository()), v.GetDefinitionKeys(), err
+	}
+	if repo, err = repository.ToRead(st, r.GetName()); err != nil {
+		return nil, nil, err
+	}
+	keys, err = repokey.DefinitionKeys(st.Secrets(), r.GetName())
+	return repo, keys, err
+}
+
+// recordedImages resolves a tag to the digest that ran on a backup. If that image is gone, it resolves the tag again.
+type recordedImages struct {
+	current    service.Images
+	definition definition.Definition
+}
+
+// Resolve implements [service.Images].
+func (r recordedImages) Resolve(ctx context.Context, st *state.State, name, auth string) (*clusterpb.ResolvedImage, error) {
+	checker, canCheck := r.current.(interface {
+		CheckAvailable(ctx context.Context, s *state.State, ref, auth string) error
+	})
+	for _, s := range r.definition.GetObjects().GetServices() {
+		recorded := pod.Resolved(r.definition.GetImages()[s.GetSpec().GetName()].GetImages(), name)
+		if recorded.GetPinned() != "" && (!canCheck || checker.CheckAvailable(ctx, st, recorded.GetPinned(), auth) == nil) {
+			return recorded, nil
+		}
+	}
+	return r.current.Resolve(ctx, st, name, auth)
+}

@@ -68,7 +68,7 @@ func (f *follower) checkExits(ctx context.Context, now time.Time) error {
 // keepsExiting reports whether a slot does not serve, and has repeatedly exited too soon for the wait to succeed.
 func (f *follower) keepsExiting(r replica, now time.Time) bool {
 	svc := f.seen.GetService()
-	if r.Count < 2 || r.Exited == nil || failedToStart(r.Exited) || lifecycle.Serving(r.task) {
+	if r.Count < 2 || r.Exited == nil || r.awaitsNextRun || failedToStart(r.Exited) || lifecycle.Serving(r.task) {
 		return false
 	}
 	isCurrent := r.Exited.GetSpecVersion() == svc.GetSpecVersion() && r.Exited.GetRun() == f.opts.Run

@@ -32,6 +32,7 @@ const (
 type replica struct {
 	task *clusterpb.Task
 	probation.Exits
+	awaitsNextRun bool
 }
 
 // replicasOf groups the tasks of any services by slot.
@@ -47,7 +48,7 @@ func replicasOf(tasks []*clusterpb.Task, now time.Time) (list []replica) {
 	}
 	lookup := func(id string) (*clusterpb.Task, bool) { return byID[id], byID[id] != nil }
 	for _, slot := range slices.Sorted(maps.Keys(newest)) {
-		list = append(list, replica{newest[slot], probation.AllExits(newest[slot], lookup, now)})
+		list = append(list, replica{newest[slot], probation.AllExits(newest[slot], lookup, now), probation.AwaitsNextRun(newest[slot], lookup, now)})
 	}
 	return list
 }
@@ -74,7 +75,7 @@ func (r replica) readyAt() (time.Time, bool) {
 	changed := t.GetStatus().GetAppliedAt().AsTime()
 	hasCompleted := t.GetRun() > 0 && t.GetStatus().GetState() == lifecycle.Complete
 	switch {
-	case hasCompleted || t.GetDesired() > lifecycle.Running:
+	case hasCompleted || r.awaitsNextRun || t.GetDesired() > lifecycle.Running:
 		return changed, true
 	case t.GetRun() > 0 || !lifecycle.Serving(t):
 		return time.Time{}, false

@@ -101,6 +101,8 @@ type Slot struct {
 	Unplaced bool
 
 	number uint32
+	// awaitsNextRun is set between two runs of a periodic service.
+	awaitsNextRun bool
 }
 
 // Failure is a task that failed.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/internal/task/listening"
@@ -169,6 +170,9 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	case lifecycle.Serving(t):
 		s.Done, s.SilentPorts = true, silentPorts(t)
 		s.setReason("")
+	case probation.AwaitsNextRun(t, probation.Among(tasks), now):
+		s.Done, s.awaitsNextRun = true, true
+		s.setReason("completed, and runs again after its restart delay")
 	default:
 		s.Done, s.Unplaced = t == abandonedTask(tasks), isUnplaced(t, now)
 	}

@@ -62,6 +62,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 	tasks := discountDownNodes(v)
 	r := t.describe(v, tasks, now)
 	done, gaveUp, ids := 0, false, []string(nil)
+	hasRun := r.Desired > 0
 	for _, s := range r.Slots {
 		if s.Canary {
 			continue
@@ -71,6 +72,7 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		}
 		if s.Done {
 			done++
+			hasRun = hasRun && s.awaitsNextRun
 			ids = append(ids, fmt.Sprintf("%s/%d", s.TaskID, s.Restarts))
 			gaveUp = gaveUp || s.State > lifecycle.Running
 		}
@@ -86,6 +88,9 @@ func (t *Tracker) Look(v *controlpb.FollowServiceResponse, now time.Time) Report
 		return r
 	}
 	r.Verdict, r.Again = t.evaluate(svc, done == r.Desired, gaveUp, strings.Join(ids, " "), now)
+	if hasRun && r.Again > 0 { // the clean runs have ended, so there is nothing to monitor
+		r.Verdict, r.Again = Converged, 0
+	}
 	if crashed := t.sawNewCrash(svc, tasks); r.Earlier && done < r.Desired {
 		r.Verdict = t.evaluateLeftovers(svc, r, r.Desired-done, crashed)
 	}

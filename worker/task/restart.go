@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/restartdelay"
 	"github.com/muster/muster/internal/text"
@@ -38,7 +39,8 @@ func planRestart(t *clusterpb.Task, s *clusterpb.TaskStatus, i int, cause error,
 		uptime = now.Sub(own.GetStartedAt().AsTime())
 	}
 	r = restart{reason: cmp.Or(cause.Error(), "exit status 0"), kind: failureOf(cause), attempt: 1, restarted: s.GetRestarted()}
-	if last := cmp.Or(own.GetAttempt(), t.GetAttempt()); !restartdelay.Resets(policy, last, uptime) {
+	isCleanRun := i == 0 && succeeded(cause) && isPeriodicRun(t, own, uptime)
+	if last := cmp.Or(own.GetAttempt(), t.GetAttempt()); !isCleanRun && !restartdelay.Resets(policy, last, uptime) {
 		r.attempt = last + 1
 	}
 	r.delay = restartdelay.Of(policy, r.attempt)
@@ -53,6 +55,12 @@ func planRestart(t *clusterpb.Task, s *clusterpb.TaskStatus, i int, cause error,
 		r.restarted = 1
 	}
 	return r, policy.GetMaxAttempts() == 0 || r.restarted <= policy.GetMaxAttempts()
+}
+
+// isPeriodicRun reports whether an exit of the main container with status 0 is the regular end of a run.
+func isPeriodicRun(t *clusterpb.Task, main *clusterpb.ContainerStatus, uptime time.Duration) bool {
+	isServer := len(main.GetListenedPorts())+len(main.GetSilentPorts()) > 0
+	return !isServer && probation.MayRunPeriodically(t) && (probation.HasSchedule(t) || probation.HasWorked(uptime, isServer))
 }
 
 // isNativeSidecar reports whether container i is an init container of a Kubernetes pod with restartPolicy Always. The

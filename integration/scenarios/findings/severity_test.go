@@ -97,7 +97,7 @@ func TestWaitForAShortLivedWorkerEnds(t *testing.T) {
 		ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
 		defer cancel()
 		got := c.Nodes["m1"].Muster(ctx, "service", "create", "-q", "--name", "app", "worker")
-		if !strings.Contains(got.Err, "keeps exiting") {
+		if got.Status != 0 || ctx.Err() != nil {
 			c.T().Errorf("got %+v", got)
 		}
 	})

@@ -9,7 +9,6 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/spec"
 )
 
 // The limits of the probation period.
@@ -77,8 +76,7 @@ func ExitedByDesign(t *clusterpb.Task) bool {
 		return false
 	}
 	lifetime := process.GetFinishedAt().AsTime().Sub(process.GetStartedAt().AsTime())
-	isPeriodic := !isServer && spec.RestartDelay(t.GetSpec().GetRestart()) >= periodicDelay
-	return isPeriodic || HasWorked(lifetime, isServer)
+	return !isServer && HasSchedule(t) || HasWorked(lifetime, isServer)
 }
 
 // Exits describes the consecutive exits that precede a task in its slot.

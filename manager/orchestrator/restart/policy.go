@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/internal/task/restartdelay"
 	"github.com/muster/muster/manager/orchestrator/slot"
@@ -17,7 +18,8 @@ type Decision struct {
 	Again bool
 	// After is when that task may start.
 	After time.Time
-	// Attempt is the number of consecutive restarts, including this one. It is 0 after a reboot.
+	// Attempt is the number of consecutive restarts, including this one. It is 0 after a reboot, and after the
+	// clean run of a periodic service.
 	Attempt uint32
 	// Reason explains why the new task waits, or why there is no new task.
 	Reason string
@@ -46,7 +48,7 @@ func Decide(next slot.Template, s slot.Slot) Decision {
 	if last.GetSpecVersion() == next.SpecVersion && !restartdelay.Resets(policy, last.GetAttempt(), slot.Uptime(last, slot.EndedAt(last))) {
 		attempt = last.GetAttempt() + 1
 	}
-	if inplace.EndedWithHost(last) {
+	if inplace.EndedWithHost(last) || last.GetStatus().GetState() == lifecycle.Complete && probation.IsCleanRun(last) {
 		attempt = 0
 	}
 	delay := restartdelay.Of(policy, max(attempt, 1))

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/internal/task/listening"
@@ -39,7 +40,7 @@ func (p *planner) watch() {
 }
 
 func (p *planner) watchSlot(e *clusterpb.SlotUpdate, s slot.Slot) {
-	if p.hasRunOnce(s) {
+	if p.hasRunOnce(s) || p.hasRunPeriodically(s) {
 		e.DoneAt = cmp.Or(e.GetDoneAt(), timestamppb.New(p.now))
 		return
 	}
@@ -101,10 +102,31 @@ func (p *planner) hasRunOnce(s slot.Slot) bool {
 	if last.GetSpecVersion() != p.svc.GetSpecVersion() || last.GetStatus().GetState() != lifecycle.Complete || !p.givenUp(s) {
 		return false
 	}
+	return p.usedToExit(s)
+}
+
+// hasRunPeriodically reports whether a slot's new version has had a clean run, and has not failed. The restart delay or the
+// earlier version must show that the service is meant to exit.
+func (p *planner) hasRunPeriodically(s slot.Slot) bool {
+	hasRun := false
+	for _, t := range s.Tasks {
+		switch hasExited := lifecycle.EndedByItself(t.GetStatus().GetState()) || inplace.LastFailure(t) != nil; {
+		case t.GetSpecVersion() != p.svc.GetSpecVersion():
+		case probation.IsCleanRun(t), probation.AwaitsNextRun(t, probation.Among(s.Tasks), p.now):
+			hasRun = true
+		case hasExited:
+			return false
+		}
+	}
+	return hasRun && len(p.outdated(s)) == 0 && (probation.HasSchedule(s.Newest()) || p.usedToExit(s))
+}
+
+// usedToExit reports whether the last task of an earlier version that ran in a slot has exited with status 0.
+func (p *planner) usedToExit(s slot.Slot) bool {
 	for _, t := range s.Tasks {
 		exit, _ := pod.LastExit(t.GetStatus())
 		switch state := t.GetStatus().GetState(); {
-		case t.GetSpecVersion() == last.GetSpecVersion():
+		case t.GetSpecVersion() == p.svc.GetSpecVersion():
 		case state == lifecycle.Complete, exit != nil && exit.GetExitCode() == 0:
 			return true
 		case state == lifecycle.Failed, t.GetRunningAt() != nil:

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -49,6 +50,9 @@ func shortfallStatus(v *controlpb.ServiceView, tasks []*clusterpb.Task, now time
 	if completed >= int(v.GetDesired()) {
 		return ui.Status{Text: "completed", Tone: ui.Idle}
 	}
+	if idle := countIdle(tasks, now); idle > 0 && idle+completed >= int(v.GetDesired()-v.GetRunning()) {
+		return ui.Status{Text: "waiting for the next run", Tone: ui.Idle}
+	}
 	if completed >= int(v.GetDesired()-v.GetRunning()) {
 		return ui.Status{Text: fmt.Sprintf("running, %d completed", completed), Tone: ui.Good}
 	}
@@ -62,6 +66,16 @@ func shortfallStatus(v *controlpb.ServiceView, tasks []*clusterpb.Task, now time
 		return ui.Status{Text: "starting", Tone: ui.Busy}
 	}
 	return status
+}
+
+// countIdle returns the number of replicas that wait for their restart delay after a clean run.
+func countIdle(tasks []*clusterpb.Task, now time.Time) (n int) {
+	for _, t := range tasks {
+		if probation.AwaitsNextRun(t, probation.Among(tasks), now) {
+			n++
+		}
+	}
+	return n
 }
 
 // countCompleted returns the number of replicas whose last task has exited with status 0 and is not restarted.

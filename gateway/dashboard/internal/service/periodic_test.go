@@ -1,0 +1,25 @@
+package service
+
+import (
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+func TestServiceBetweenCleanRunsIsNotDown(t *testing.T) {
+	for attempt, want := range []ui.Tone{ui.Idle, ui.Bad} {
+		next := &clusterpb.Task{
+			Predecessor: "earlier", Attempt: uint32(attempt), Restarted: 1, Desired: lifecycle.Ready,
+			StartAfter: timestamppb.New(time.Now().Add(time.Hour)), Status: &clusterpb.TaskStatus{State: lifecycle.Ready},
+		}
+		if got := RowOf(&controlpb.ServiceView{Service: replicatedService(), Desired: 1}, next).Status; got.Tone != want {
+			t.Errorf("after %d failures: got %v", attempt, got)
+		}
+	}
+}

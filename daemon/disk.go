@@ -25,6 +25,7 @@ func newDiskWatch(r *runtime) *diskwatch.Watch {
 		Dirs: []string{dir, volumes.Dir(dir), tasklog.Dir(dir), filepath.Join(dir, "raft")}, CacheDir: dir,
 		Databases: []string{filepath.Join(dir, "raft", "raft.db"), filepath.Join(dir, "worker", "tasks.db")},
 		Reserve:   r.cfg.DiskReserve, Measure: diskspace.Measure, Log: r.log.With("part", "disk"),
+		LargestUser: r.largestDiskUser,
 		Reclaim: func(ctx context.Context) {
 			images.Reclaim(r.images)
 			r.builder.Reclaim(ctx)

@@ -40,16 +40,20 @@ type Config struct {
 	Measure func(dir string) (diskspace.Usage, error)
 	// Reclaim removes cached data.
 	Reclaim func(context.Context)
-	Log     *slog.Logger
+	// LargestUser describes the largest container, log or volume on the file system of a directory, or returns "". It may be nil.
+	LargestUser func(ctx context.Context, dir string) string
+	Log         *slog.Logger
 }
 
 // Watch measures the disks periodically. Its other methods return the last result, so a hung disk does not block them.
 type Watch struct {
-	cfg        Config
-	reclaimDue wait.Signal
+	cfg                 Config
+	reclaimDue, scanDue wait.Signal
 
 	mu    sync.Mutex
 	disks map[string]disk // by directory
+	// scans has the result of the last scan of each directory that lacks space.
+	scans map[string]string
 }
 
 // disk is the state of a file system. An error is nil unless that resource is low.
@@ -103,15 +107,19 @@ func latch(raised error, free, reserve int64, report error) error {
 
 // New returns a watch that does nothing until Run is called.
 func New(cfg Config) *Watch {
-	return &Watch{cfg: cfg, reclaimDue: wait.NewSignal(), disks: make(map[string]disk)}
+	return &Watch{cfg: cfg, reclaimDue: wait.NewSignal(), scanDue: wait.NewSignal(), disks: make(map[string]disk), scans: make(map[string]string)}
 }
 
 // Pressure returns an error while a disk is nearly full.
-func (w *Watch) Pressure(context.Context) (err error) {
+func (w *Watch) Pressure(context.Context) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	for _, dir := range w.cfg.Dirs {
-		err = cmp.Or(err, w.disk(dir).pressure())
+		if err := w.disks[dir].pressure(); err != nil {
+			return fmt.Errorf("%w%s", err, w.scans[dir])
+		}
 	}
-	return err
+	return nil
 }
 
 // Usage returns the usage of the state directory's file system.
@@ -131,6 +139,9 @@ func (w *Watch) Run(ctx context.Context) error {
 	var reclaimer sync.WaitGroup
 	defer reclaimer.Wait()
 	reclaimer.Go(func() { w.reclaim(ctx) })
+	if w.cfg.LargestUser != nil {
+		reclaimer.Go(func() { w.scan(ctx) })
+	}
 	for {
 		before := w.Pressure(ctx)
 		for _, dir := range w.cfg.Dirs {
@@ -157,6 +168,12 @@ func (w *Watch) measure(dir string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.disks[dir] = now
+	hasFilled := now.usage.Available == 0 && before.usage.Available > 0
+	if now.space == nil {
+		delete(w.scans, dir)
+	} else if before.space == nil || hasFilled {
+		w.scanDue.Notify()
+	}
 	if dir == w.cfg.CacheDir && before.pressure() == nil && now.pressure() != nil {
 		w.reclaimDue.Notify()
 	}

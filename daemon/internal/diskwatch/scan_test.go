@@ -1,0 +1,48 @@
+package diskwatch
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/muster/muster/internal/host/diskspace"
+)
+
+func TestPressureNamesTheLargestUser(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var available, scans atomic.Int64
+		w := New(Config{
+			Dirs: []string{"/state"}, Log: slog.New(slog.DiscardHandler),
+			Measure: func(string) (diskspace.Usage, error) {
+				return diskspace.Usage{Size: gib, Available: available.Load()}, nil
+			},
+			LargestUser: func(context.Context, string) string {
+				scans.Add(1)
+				return "volume uploads (900MiB)"
+			},
+		})
+		available.Store(500 * mib)
+		go func() { _ = w.Run(t.Context()) }()
+		for _, step := range []struct {
+			available, scans int64
+			want             string
+		}{
+			{500 * mib, 0, ""},
+			{20 * mib, 1, "20MiB of 1GiB was free at the last scan, and the largest container, log or volume is volume uploads (900MiB)"},
+			{10 * mib, 1, "20MiB of 1GiB"},
+			{0, 2, "0B of 1GiB"},
+			{500 * mib, 2, ""},
+		} {
+			available.Store(step.available)
+			time.Sleep(time.Minute)
+			err := w.Pressure(t.Context())
+			if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) || scans.Load() != step.scans {
+				t.Errorf("%+v: got %v after %d scans", step, err, scans.Load())
+			}
+		}
+	})
+}

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"net/netip"
 	"path/filepath"
 
 	"github.com/muster/muster/daemon/internal/imageservice"
@@ -69,6 +70,11 @@ func (r *runtime) standaloneServers() *node.Standalone {
 type observedPlane struct {
 	*ingress.Plane
 	standalone *standalone.Host
+}
+
+// Listening lets the worker name the loopback listeners of a task.
+func (p observedPlane) Listening(ctx context.Context, taskID string, protocol uint8, port uint16) ([]netip.Addr, error) {
+	return ingress.Trace{Plane: p.Plane}.Listening(ctx, taskID, protocol, port)
 }
 
 // Set implements node.Plane.

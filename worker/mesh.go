@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -119,6 +120,18 @@ func (m *mesh) listeners(ctx context.Context, taskID string) ([]uint16, error) {
 		return nil, nil
 	}
 	return lister.Listeners(ctx, taskID)
+}
+
+// Listening returns the addresses at which a task listens on a TCP port, if the data plane can list them.
+func (m *mesh) Listening(ctx context.Context, taskID string, port uint16) []netip.Addr {
+	lister, ok := m.plane.(interface {
+		Listening(ctx context.Context, taskID string, protocol uint8, port uint16) ([]netip.Addr, error)
+	})
+	if !ok {
+		return nil
+	}
+	found, _ := lister.Listening(ctx, taskID, syscall.IPPROTO_TCP, port) // the addresses only explain a closed port
+	return found
 }
 
 // Connections implements task.Mesh.

@@ -48,11 +48,15 @@ type Kind struct {
 	// Remedies are templates for [Args.Fill].
 	Remedies []string
 
+	// IsOfService is set for the kinds about services, tasks and routes. It follows from the tables.
+	IsOfService bool
 	// Depth is the position among the faults of nodes, from 1, so that a cause precedes its effects. It follows from the
 	// order of the tables, and is 0 for other kinds. The remaining fields apply only to the faults of nodes.
 	Depth int
 	// Disables is set if the node starts no tasks, and CutsOff if the tunnel to the peer carries no traffic.
 	Disables, CutsOff bool
+	// FailsTasks is set if the running tasks of the node may fail too, while the finding is an error.
+	FailsTasks bool
 	// Incidental is set if the fault is irrelevant to the diagnosis of a service.
 	Incidental bool
 	// IsAboutPeer is set if the subject is the peer, rather than the more likely end of the path.
@@ -89,6 +93,7 @@ var kinds = sync.OnceValue(func() map[whypb.Cause]Kind { //nolint:gochecknogloba
 		if i < len(ofNodes) {
 			k.Depth = i + 1
 		}
+		k.IsOfService = i >= len(ofNodes) && i < len(ofNodes)+len(serviceKinds)
 		all[k.Cause] = k
 	}
 	return all

@@ -19,19 +19,19 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		freeSpace,
 		findUsage,
 	}},
-	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityError, WarningIf: StillWorks, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_RUN_DIRECTORY_PRESSURE, Title: "run directory pressure", Severity: SeverityError, WarningIf: StillWorks, FailsTasks: true, Explains: starved, Remedies: []string{
 		"On {node}, delete files from that file system (du -x /run), or enlarge it: mount -o remount,size=SIZE,nr_inodes=N /run",
 	}},
-	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_MEMORY_PRESSURE, Title: "memory pressure", Severity: SeverityWarning, ErrorIf: Harm, FailsTasks: true, Explains: starved, Remedies: []string{
 		"Limit or stop the largest users of memory on {node} (muster stats; muster service update --limit-memory SIZE SERVICE), or add memory.",
 	}},
 	{Cause: whypb.Cause_CAUSE_CONNTRACK_PRESSURE, Title: "conntrack pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: droppedFlows, Remedies: []string{
 		"On {node}, raise the limit (sysctl -w net.netfilter.nf_conntrack_max=N), and keep it in /etc/sysctl.d. Or make clients reuse connections.",
 	}},
-	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_PID_PRESSURE, Title: "PID pressure", Severity: SeverityWarning, ErrorIf: Harm, FailsTasks: true, Explains: starved, Remedies: []string{
 		"Restart or limit the largest user (muster service update --limit-pids N SERVICE), or raise the limit on {node} with sysctl or TasksMax.",
 	}},
-	{Cause: whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, Title: "open file pressure", Severity: SeverityWarning, ErrorIf: Harm, Explains: starved, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_OPEN_FILE_PRESSURE, Title: "open file pressure", Severity: SeverityWarning, ErrorIf: Harm, FailsTasks: true, Explains: starved, Remedies: []string{
 		"Restart the largest user, or raise the limit on {node}: sysctl -w fs.file-max=N, or LimitNOFILE in systemctl edit muster and a restart.",
 	}},
 	{Cause: whypb.Cause_CAUSE_INOTIFY_PRESSURE, Title: "inotify pressure", Severity: SeverityWarning, ErrorIf: Harm, Remedies: []string{
@@ -58,7 +58,7 @@ var hostKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"On {node}, resume a stopped process: kill -CONT PID. For a blocked one, check its disk or file server (/proc/PID/stack, dmesg).",
 		"To thaw a frozen cgroup, write 0 to its cgroup.freeze, or THAWED to its freezer.state.",
 	}},
-	{Cause: whypb.Cause_CAUSE_LIMIT_REACHED, Title: "container limit reached", Severity: SeverityWarning, Incidental: true, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_LIMIT_REACHED, Title: "container limit reached", Severity: SeverityWarning, ErrorIf: Harm, Incidental: true, Remedies: []string{
 		"Look for a leak (on {node}: muster stats), and restart the container. Or raise the limit: --limit-cpu, --limit-pids, --limit-memory, --ulimit, or the size of the tmpfs.",
 	}},
 	{Cause: whypb.Cause_CAUSE_WAKE_FAILED, Title: "wake-up failed", Severity: SeverityError, Breaks: WakeTraffic, Remedies: []string{

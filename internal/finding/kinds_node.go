@@ -32,7 +32,7 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Check power, network and firewall of {node}. If you can log in there: muster node why self",
 		removeNode,
 	}},
-	{Cause: whypb.Cause_CAUSE_DISK_FULL, Title: "disk full", Severity: SeverityError, Disables: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_STARTS_FAILING, whypb.Cause_CAUSE_DISK_PRESSURE, whypb.Cause_CAUSE_CONTAINERD_HUNG}, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_DISK_FULL, Title: "disk full", Severity: SeverityError, Disables: true, FailsTasks: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_STARTS_FAILING, whypb.Cause_CAUSE_DISK_PRESSURE, whypb.Cause_CAUSE_CONTAINERD_HUNG}, Remedies: []string{
 		freeSpace,
 		findUsage,
 	}},
@@ -50,7 +50,7 @@ var nodeKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"On {node}, read containerd/containerd.log in the state directory, then kill containerd with SIGKILL.",
 		"The daemon restarts the containerd that it manages, and containers keep running.",
 	}},
-	{Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE, Title: "state directory unwritable", Severity: SeverityError, Disables: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_STARTS_FAILING}, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_STATE_UNWRITABLE, Title: "state directory unwritable", Severity: SeverityError, Disables: true, FailsTasks: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_STARTS_FAILING}, Remedies: []string{
 		"On {node}, look for disk errors (dmesg), and make the file system writable again (mount -o remount,rw).",
 	}},
 	{Cause: whypb.Cause_CAUSE_SOCKET_LOST, Title: "socket lost", Severity: SeverityError, Disables: true, Explains: []whypb.Cause{whypb.Cause_CAUSE_STARTS_FAILING}, Remedies: []string{

@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -48,6 +49,8 @@ type portScan struct {
 	silent []uint32
 	// others are the task's additional listeners. They are set only if there are silent ports.
 	others []uint32
+	// loopback are the loopback addresses that have a listener on a silent port.
+	loopback []string
 	// isNamed is as in listenerWatch.
 	isNamed bool
 	err     error
@@ -122,6 +125,26 @@ func (l listenerWatch) scan(ctx context.Context) (s portScan) {
 		s.others = s.others[:min(len(s.others), maxOtherPorts)]
 	}
 	return s
+}
+
+// loopbackListeners returns the loopback addresses at which the task listens on silent ports, if the mesh can list them.
+func (l listenerWatch) loopbackListeners(ctx context.Context, silent []uint32) (found []string) {
+	mesh, ok := l.cfg.Mesh.(interface {
+		Listening(ctx context.Context, taskID string, port uint16) []netip.Addr
+	})
+	if !ok {
+		return nil
+	}
+	for _, port := range convertPorts[uint16](silent[:min(len(silent), maxOtherPorts)]) {
+		for _, addr := range mesh.Listening(ctx, l.id, port) {
+			if addr.IsLoopback() {
+				found = append(found, netip.AddrPortFrom(addr, port).String())
+			}
+		}
+	}
+	slices.Sort(found)
+	found = slices.Compact(found)
+	return found[:min(len(found), maxOtherPorts)]
 }
 
 // startScan is the scan that ended a container's wait for its listeners.
@@ -230,7 +253,7 @@ func (l listenerWatch) recheck(ctx context.Context, isStarting bool) {
 			continue
 		}
 		if silent, _ := s.reportedSilent(known.GetListenedPorts()); len(silent) > 0 {
-			limit = silentPoll
+			limit, s.loopback = silentPoll, l.loopbackListeners(ctx, silent)
 		}
 		l.post(ctx, func() { l.recordPorts(s) })
 	}
@@ -242,13 +265,14 @@ func (w *watcher) recordPorts(s portScan) {
 	listened := s.listened(c)
 	silent, others := s.reportedSilent(listened)
 	// Only the first and the last additional listener are worth a report, because some servers open one for each client.
-	sameOthers := (len(others) == 0) == (len(c.GetOtherPorts()) == 0)
+	sameOthers := (len(others) == 0) == (len(c.GetOtherPorts()) == 0) && slices.Equal(s.loopback, c.GetLoopbackListeners())
 	if w.processes[0].gone() || slices.Equal(listened, c.GetListenedPorts()) && slices.Equal(silent, c.GetSilentPorts()) && sameOthers {
 		return
 	}
 	w.update(func(status *clusterpb.TaskStatus) {
 		own := statusOf(status, 0)
 		own.ListenedPorts, own.SilentPorts, own.OtherPorts = listened, silent, others
+		own.LoopbackListeners = s.loopback
 		if len(silent) == 0 && !status.GetUnready() {
 			status.Message = "" // the remark of a start that timed out
 		}

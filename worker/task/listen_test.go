@@ -3,6 +3,7 @@ package task
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -246,5 +247,26 @@ func TestListenersOfARunningTaskStayCurrent(t *testing.T) {
 		n.listenAfter(time.Hour)
 		time.Sleep(maxRecheckPoll + time.Second)
 		n.wantPorts("[80] [80]")
+	})
+}
+
+// Listening reports a loopback listener on port 8000, which is silent.
+func (n *node) Listening(_ context.Context, _ string, port uint16) []netip.Addr {
+	if port != 8000 {
+		return nil
+	}
+	return []netip.Addr{netip.MustParseAddr("127.0.0.1")}
+}
+
+func TestLoopbackListenerIsReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, one := newNode(t), web(lifecycle.Running)
+		one.Ports = []*clusterpb.Port{{Published: 80, Target: 8000}}
+		n.run(n.fake, one, assigned)
+		defer func() { n.stop() }()
+		time.Sleep(time.Minute)
+		if got := n.last().GetContainers()[0].GetLoopbackListeners(); !slices.Equal(got, []string{"127.0.0.1:8000"}) {
+			t.Errorf("got %q", got)
+		}
 	})
 }

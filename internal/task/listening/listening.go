@@ -35,3 +35,18 @@ func Format(ports []uint32) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// Elsewhere returns a suffix that names the listeners of a task with silent ports, such as "; it listens on 3000/tcp", or "".
+func Elsewhere(t *clusterpb.Task) string {
+	places := slices.Clone(pod.MainStatus(t.GetStatus()).GetLoopbackListeners())
+	if len(places) > 0 {
+		places[len(places)-1] += ", which only the task itself can reach"
+	}
+	if open := Open(t); len(open) > 0 {
+		places = slices.Insert(places, 0, Format(open))
+	}
+	if len(places) == 0 {
+		return ""
+	}
+	return "; it listens on " + strings.Join(places, " and ")
+}

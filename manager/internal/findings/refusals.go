@@ -120,7 +120,7 @@ func (v *survey) withRefusals(st *state.State, found []*clusterpb.Finding, now t
 			continue
 		}
 		subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE, Id: id, Name: t.GetServiceName()}
-		text := subject.GetName() + " accepts no connections on " + listening.Format(refused) + ", and clients are refused"
+		text := subject.GetName() + " accepts no connections on " + listening.Format(refused) + ", and clients are refused" + listening.Elsewhere(t)
 		f := judge.NewFinding(subject, whypb.Cause_CAUSE_NOT_LISTENING, text)
 		f.Affected = portNames(refused)
 		mayBeStarting := !listening.Stopped(t) && lifecycle.Uptime(t, now) < slowStart

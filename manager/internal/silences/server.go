@@ -40,6 +40,9 @@ func (v Server) CreateSilence(ctx context.Context, r *whypb.CreateSilenceRequest
 	if err := cmp.Or(silence.Validate(r), feature.Silences.Require(st.Cluster(), "a silence"), err); err != nil {
 		return nil, err
 	}
+	if err := checkSubject(st, r.GetCode(), s); err != nil {
+		return nil, err
+	}
 	sum := sha256.Sum256(fmt.Appendln(nil, r.GetCode(), s.GetSubject().GetId(), silence.Subject(s)))
 	s.Id, s.Code, s.Reason = hex.EncodeToString(sum[:8]), r.GetCode(), r.GetReason()
 	s.User, s.CreatedAt = call.From(ctx).User, timestamppb.Now()

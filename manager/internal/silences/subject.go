@@ -4,16 +4,19 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/finding/silence"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -39,6 +42,25 @@ func resolve(st *state.State, ref string) (*clusterpb.Silence, error) {
 		choices = append(choices, silence.Subject(s))
 	}
 	return nil, errtext.Invalidf("subject %s is ambiguous: use an ID, or one of %s", text.Quote(ref), text.List(choices, 5))
+}
+
+// checkSubject rejects a silence that would cover nothing, because its code is about another kind of subject.
+func checkSubject(st *state.State, code string, s *clusterpb.Silence) error {
+	kind, subject := finding.Explain(finding.CauseOf(code)), s.GetSubject()
+	isOfNode := kind.Disables || kind.FailsTasks || kind.Cause == whypb.Cause_CAUSE_DISK_PRESSURE
+	// A task that cannot start has the code of its node's fault.
+	isListed := func(f *clusterpb.Finding) bool {
+		return f.GetCode() == code && f.GetSubject().GetId() == subject.GetId()
+	}
+	switch isNode := subject.GetKind() == clusterpb.FindingSubject_KIND_NODE; {
+	case kind.IsOfService && s.GetContainer() != "":
+		return errtext.Invalidf("%s is not a finding of a standalone container: use container-failing", code)
+	case kind.IsOfService && isNode:
+		return errtext.Invalidf("%s is not a finding of a node: name the service or route, or use the code all for the node", code)
+	case isOfNode && !isNode && subject.GetKind() != clusterpb.FindingSubject_KIND_CLUSTER && !slices.ContainsFunc(judge.ServiceFindings(st, time.Now()), isListed):
+		return errtext.Invalidf("%s is a finding of a node, and %s does not have it: name the node", code, silence.Subject(s))
+	}
+	return nil
 }
 
 // subjectsNamed returns a silence for each subject that has a name or an ID.

@@ -50,6 +50,8 @@ type Case struct {
 	task *clusterpb.Task
 	// routes lead to the service, in a case about a service.
 	routes []*clusterpb.HostRoute
+	// depth is the number of dependencies between the diagnosed service and this one.
+	depth int
 }
 
 // involvedNode is a node that is relevant to a case.
@@ -193,13 +195,12 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	deeper, others := c.diagnoseNodes(e, &steps)
 	symptoms := c.symptoms(&steps)
 	requests := c.failingRoutes(e.Traffic, &steps)
-	found := slices.Concat(first, deeper, c.findings, silent, symptoms, others, requests)
+	found := slices.Concat(first, deeper, c.findings, silent, symptoms, others, requests, c.fullVolumes())
 	listed := slices.DeleteFunc(slices.Clone(e.Listed), func(f *clusterpb.Finding) bool { return !c.involves(f) })
 	if c.task == nil && causes.Explain(slices.MinFunc(found, worstFirst).cause).Verdict == verdictOK {
 		found = append(found, c.listedErrors(listed)...)
 	}
-	resp := buildResponse(found, steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
-	resp.Remedies = append(c.withRollback(resp.GetCause(), forOwner(resp.GetRemedies(), c.service)), c.volumeRemedies(resp.GetCause())...)
+	resp := c.respond(found, steps)
 	if resp.GetVerdict() != broken && slices.ContainsFunc(c.involvedNodes, func(p involvedNode) bool { return !e.Reports[p.node.GetId()].complete() }) {
 		resp.Summary += " (not everything could be checked)"
 	}
@@ -208,6 +209,21 @@ func (c *Case) Answer(e Evidence) *whypb.WhyResponse {
 	for _, line := range lines[max(0, len(lines)-maxLines):] {
 		resp.LastLines = append(resp.LastLines, oneLine(line))
 	}
+	return resp
+}
+
+// respond builds the response from the findings. A node's fault that explains the main one takes its place.
+func (c *Case) respond(found []finding, steps chain) *whypb.WhyResponse {
+	root := c.rootCauseOf(slices.MinFunc(found, worstFirst).cause)
+	if root.ofNode.text != "" {
+		found, root = slices.Insert(found, 0, root.ofNode), rootCause{}
+	}
+	resp := buildResponse(found, steps, c.service.GetSpec().GetName(), c.insteadOfRollback())
+	if root.text != "" {
+		resp.Summary, resp.Remedies = oneLine(resp.GetSummary()+root.text), root.remedies
+		return resp
+	}
+	resp.Remedies = append(c.withRollback(resp.GetCause(), forOwner(resp.GetRemedies(), c.service)), c.volumeRemedies(resp.GetCause())...)
 	return resp
 }
 

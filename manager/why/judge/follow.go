@@ -2,13 +2,13 @@ package judge
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -186,5 +186,6 @@ func (c *Case) listeners(report *whypb.ExamineResponse, steps *chain) []finding 
 	if lacksListener(c.state, c.followed, c.now) {
 		return nil // the task's diagnosis has that cause already
 	}
-	return []finding{{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: fmt.Sprintf("%s accepts no connections on %s", taskName(c.state, c.followed), list(ports))}}
+	text := taskName(c.state, c.followed) + " accepts no connections on " + list(ports) + listening.Elsewhere(c.followed)
+	return []finding{{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: text}}
 }

@@ -109,7 +109,8 @@ func urgency(f *clusterpb.Finding) clusterpb.Finding_Severity {
 
 func (l *serviceLister) entry(f finding, since *timestamppb.Timestamp) *clusterpb.Finding {
 	subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE, Id: l.service.GetId(), Name: l.service.GetSpec().GetName()}
-	e := f.entry(subject, l.withRollback(f.cause, forOwner(remedies(f, subject.GetName(), l.insteadOfRollback()), l.service)))
+	f, advice := l.explain(f, forOwner(remedies(f, subject.GetName(), l.insteadOfRollback()), l.service))
+	e := f.entry(subject, advice)
 	e.StartedAt, e.Silence = since, l.silences.Find(e)
 	return e
 }

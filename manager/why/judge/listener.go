@@ -39,9 +39,9 @@ func (l *serviceLister) silentPort() *clusterpb.Finding {
 		if !isLive || !lacksListener(l.state, t, l.now) {
 			continue
 		}
-		isUnexpected := len(listening.Open(t)) > 0 || len(listening.Inherited(t)) > 0
+		isUnexpected := listening.Elsewhere(t) != "" || len(listening.Inherited(t)) > 0
 		if listening.Stopped(t) || isUnexpected && !l.listensOn(listening.Silent(t)) {
-			text := taskName(l.state, t) + " accepts no connections on " + listening.Format(listening.Silent(t))
+			text := taskName(l.state, t) + " accepts no connections on " + listening.Format(listening.Silent(t)) + listening.Elsewhere(t)
 			return causes.Rate(l.entry(finding{cause: whypb.Cause_CAUSE_NOT_LISTENING, text: text}, t.GetStatus().GetAppliedAt()), causes.Unproven)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	causes "github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/manager/internal/routetraffic"
@@ -113,7 +114,7 @@ func (c *Case) count(slots []slot.Slot) finding {
 	for _, s := range slots {
 		if t := s.Serving(); t != nil && slot.Lost(t, c.state.Node) == "" {
 			running++
-		} else if t := s.Newest(); t.GetStatus().GetState() == lifecycle.Complete {
+		} else if t := s.Newest(); t.GetStatus().GetState() == lifecycle.Complete || probation.AwaitsNextRun(t, c.state.Task, c.now) {
 			completed++
 		}
 	}
@@ -143,7 +144,7 @@ func (c *Case) count(slots []slot.Slot) finding {
 
 // Works reports whether a service has all of its tasks. A global service without a node does not work.
 func Works(st *state.State, svc *clusterpb.Service) bool {
-	c := Case{state: st, service: svc}
+	c := Case{state: st, now: st.Time, service: svc}
 	cause := c.count(slot.Group(st.TasksOf(svc.GetId()))).cause
 	lacksNodes := cause == whypb.Cause_CAUSE_STOPPED && spec.IsGlobal(svc.GetSpec()) && !spec.IsJob(svc.GetSpec())
 	return svc.GetPausedToZero() || cause != whypb.Cause_CAUSE_STARTING && !lacksNodes

@@ -12,7 +12,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/schedule"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // runGrace is how long the work of a scheduled job may be late before that is an error.
@@ -33,9 +35,16 @@ func (l *serviceLister) isHarmless(f taskDiagnosis) bool {
 	loop := probation.Loop{
 		Process: process, Lifetime: lifetime(f.witness), Age: l.now.Sub(l.service.GetCreatedAt().AsTime()),
 		IsPublished: l.hasClients(), Listens: len(process.GetListenedPorts()) > 0 || mayBeDatabase,
-		HasDependencies: hasDependencies || pod.IsKubernetes(f.task.GetSpec()), // a pod cannot declare them
+		// A pod cannot declare them, and a stack file for Swarm need not.
+		HasDependencies: hasDependencies || pod.IsKubernetes(f.task.GetSpec()) || l.hasNeighbors(),
 	}
 	return isLoop && !hasFailedForGood && loop.Excuse() != ""
+}
+
+// hasNeighbors reports whether the service is in a stack with other services.
+func (l *serviceLister) hasNeighbors() bool {
+	name := stack.Of(l.service.GetSpec())
+	return name != "" && len(state.StackServices(l.state, name)) > 1
 }
 
 // hasClients reports whether the service has a published port or a route.

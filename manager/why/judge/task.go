@@ -56,6 +56,8 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 		f.finding = diagnoseExit(st, t)
 	case !lifecycle.Wanted(t):
 		f.cause, f.text = whypb.Cause_CAUSE_STOPPED, name+detail(cmp.Or(t.GetDesiredReason(), status.GetErr(), "it is no longer needed"))
+	case status.GetState() != lifecycle.Pending && probation.AwaitsNextRun(t, st.Task, now):
+		f.cause, f.text = whypb.Cause_CAUSE_COMPLETED, name+" has completed, and runs again after its restart delay"
 	case status.GetState() == lifecycle.Pending:
 		return diagnoseUnplaced(st, t, name, now)
 	case volume.WaitsForContainer(status):
@@ -78,7 +80,7 @@ func diagnoseTask(st *state.State, t *clusterpb.Task, now time.Time) taskDiagnos
 	case failing(pod.StatusAt(status, culprit(t)).GetReadiness()), lifecycle.Unready(t):
 		f.cause, f.text = whypb.Cause_CAUSE_NOT_READY, name+" gets no connections"+detail(status.GetMessage())
 	case lacksListener(st, t, now):
-		f.cause, f.text = whypb.Cause_CAUSE_NOT_LISTENING, name+" accepts no connections on "+listening.Format(listening.Silent(t))
+		f.cause, f.text = whypb.Cause_CAUSE_NOT_LISTENING, name+" accepts no connections on "+listening.Format(listening.Silent(t))+listening.Elsewhere(t)
 	case lifecycle.Serving(t) && slot.Lost(t, st.Node) != "": // the node's fault is the cause
 		f.cause, f.text = whypb.Cause_CAUSE_STARTING, name+" is unreachable"+detail(slot.Lost(t, st.Node))
 	case lifecycle.Serving(t):

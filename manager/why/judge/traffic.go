@@ -43,7 +43,8 @@ func TrafficFindings(st *state.State, traffic routetraffic.Traffic, now time.Tim
 			}
 			name := spec.RouteName(r.GetRoute())
 			subject := &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_ROUTE, Id: h.GetId(), Name: strings.TrimSuffix(name, "/")}
-			e := f.entry(subject, trafficRemedies(st, r, f.finding, now))
+			explained, advice := explainTraffic(st, r, f.finding, now)
+			e := explained.entry(subject, advice)
 			e.Key, e.StartedAt = name, f.since
 			isPlanned := func(svc *clusterpb.Service) bool { return isPlannedGap(st, svc, now) }
 			isGap := f.lacksTasks && slices.ContainsFunc(routetraffic.Services(st, r), isPlanned)
@@ -53,18 +54,18 @@ func TrafficFindings(st *state.State, traffic routetraffic.Traffic, now time.Tim
 	return found
 }
 
-// trafficRemedies returns the remedies for a failing route. Of a balancer's services, it prefers one that was just updated.
-func trafficRemedies(st *state.State, r *clusterpb.HostRoute, f finding, now time.Time) []string {
+// explainTraffic is like [Case.explain] for a failing route. Of a balancer's services, it prefers one that was just updated.
+func explainTraffic(st *state.State, r *clusterpb.HostRoute, f finding, now time.Time) (finding, []string) {
 	if r.GetOwnerId() == dashroute.Owner {
-		return dashboardRemedies(st, r.GetRoute())
+		return f, dashboardRemedies(st, r.GetRoute())
 	}
 	services := routetraffic.Services(st, r)
 	if len(services) == 0 {
-		return []string{fmt.Sprintf("Check the selector and the endpoints of its Service: kubectl describe --namespace %s service %s", r.GetStack(), r.GetOwnerName())}
+		return f, []string{fmt.Sprintf("Check the selector and the endpoints of its Service: kubectl describe --namespace %s service %s", r.GetStack(), r.GetOwnerName())}
 	}
 	open := func(svc *clusterpb.Service) *Case { return &Case{state: st, now: now, service: svc} }
 	c := open(services[max(0, slices.IndexFunc(services, func(svc *clusterpb.Service) bool { return open(svc).wasJustUpdated() }))])
-	return c.withRollback(f.cause, remedies(f, c.service.GetSpec().GetName(), ""))
+	return c.explain(f, remedies(f, c.service.GetSpec().GetName(), ""))
 }
 
 func dashboardRemedies(st *state.State, r *clusterpb.Route) []string {

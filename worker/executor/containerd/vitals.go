@@ -64,7 +64,7 @@ func WatchVitals(x *Executor, describe func(ctx context.Context, id string) stri
 			if cause, text := known[id].examine(x.inNamespace(ctx), x); text != "" {
 				name := describe(ctx, id)
 				remedy := known[id].remedy(cause, finding.VictimOf(name))
-				errs = append(errs, &finding.Error{Cause: cause, Key: name, Text: name + ": " + text, Remedy: remedy})
+				errs = append(errs, &finding.Error{Cause: cause, Key: name, Text: name + ": " + text, Remedy: remedy, Evidence: known[id].limits.evidence})
 			}
 		}
 		return errors.Join(errs...)

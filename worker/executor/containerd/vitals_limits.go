@@ -117,6 +117,8 @@ type limitWatch struct {
 	throttled, recentOOM        finding.Episode
 	// reached is the limit that the last check has described.
 	reached limitFlags
+	// evidence is Harm while the kernel keeps killing processes.
+	evidence finding.Evidence
 }
 
 // limitFlags are the flags that raise one limit.
@@ -135,7 +137,7 @@ func (w *limitWatch) check(now limitUsage) (text string) {
 	if last.at.IsZero() {
 		last = now
 	}
-	w.last = now
+	w.last, w.evidence = now, 0
 	memory := limitFlags{"--limit-memory SIZE", "--memory SIZE"}
 	if w.throttled.Observe(isStarvedOfCPU(last, now), throttledSpan, 0) {
 		text = "its CPU limit throttles it to less than a tenth of the time that it needs"
@@ -152,7 +154,7 @@ func (w *limitWatch) check(now limitUsage) (text string) {
 	}
 	if w.oom.Observe(now.oomKills > last.oomKills, stall.Timeout, oomGap) {
 		text = "the kernel keeps killing its processes for lack of memory"
-		w.reached = memory
+		w.reached, w.evidence = memory, finding.Harm
 	}
 	if w.files.Observe(now.lacksFiles, stall.Timeout, 0) {
 		text = "a process stays at its limit of open files"

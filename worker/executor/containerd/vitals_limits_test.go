@@ -7,6 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/muster/muster/internal/finding"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // cpuUse returns the counters of a container that runs and is throttled for the given times in each round.
@@ -55,6 +58,10 @@ func TestOnlyASustainedLimitIsReported(t *testing.T) {
 			}
 			if !strings.Contains(got, tt.want) || tt.want == "" && got != "" {
 				t.Errorf("%s: got %q", name, got)
+			}
+			isError := finding.SeverityOf(whypb.Cause_CAUSE_LIMIT_REACHED, w.evidence) == finding.SeverityError
+			if isError != (name == "repeated kills") {
+				t.Errorf("%s: is an error: %t", name, isError)
 			}
 			time.Sleep(oomRetention)
 			if got := w.check(limitUsage{at: time.Now()}); got != "" || w.isSuspect() {

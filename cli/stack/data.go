@@ -89,7 +89,7 @@ func explainImport(v project.Volume, err error) error {
 	path := project.Display(v.Path)
 	if _, inUse := errors.AsType[*dataimport.InUseError](err); inUse {
 		return errtext.Preconditionf("cannot import %s while it is in use: %v; shut the application down cleanly, "+
-			`as with "docker compose stop", and deploy again`, path, err)
+			`as with "docker compose stop", and deploy again; after a crash, start it once first`, path, err)
 	}
 	if errors.Is(err, fs.ErrPermission) && !v.IsFile {
 		quoted := "'" + strings.ReplaceAll(v.Local, "'", `'\''`) + "'"

@@ -2,6 +2,7 @@ package compose
 
 import (
 	"maps"
+	"os"
 	"path"
 	"slices"
 	"strings"
@@ -56,6 +57,28 @@ func planBinds(p *project) {
 		p.layout = layout.New(in)
 	}
 	keepHostPaths(p)
+	if !p.bindHost {
+		for _, workload := range p.Workloads() {
+			checkDataMounts(p, workload)
+		}
+	}
+}
+
+// checkDataMounts reports the settings of a workload that conflict with a volume in place of a relative bind.
+func checkDataMounts(p *project, workload value) {
+	for _, v := range relativeBinds(workload) {
+		source, create := v.Get("source").Text(), v.Get("bind", "create_host_path")
+		at, ok := p.layout.Locate(layout.Path(source))
+		if !ok {
+			continue
+		}
+		if _, err := os.Lstat(p.Abs(source)); err != nil && !at.Volume.Used && create.IsSet() && !get(create, flags.Bool) {
+			create.Errorf("%s does not exist: create it, or remove this key to start with an empty volume", source)
+		}
+		if strings.HasPrefix(workload.Get("deploy", "mode").Text(), "global") {
+			v.Warnf("%s is a volume on one node, so the tasks of other nodes cannot start; for data on each node, use a named volume", source)
+		}
+	}
 }
 
 func deployedCopy(d projectvolume.Deployed, name string) []byte {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/internal/volume/archive"
@@ -208,6 +209,52 @@ func TestProjectDataKeepsTheHostPathsOfDockersCLI(t *testing.T) {
 		o.checkout("", "./data:/data")
 		o.do("stack deploy")
 		o.expectMounts("s_a", "/data=/srv/s/data")
+	})
+}
+
+func TestProjectDataOfAScopedDeployer(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.checkout("data/rows=1", "./data:/data ./logs:/logs;"+pinnedToW2)
+		bundle := filepath.Join(o.T().TempDir(), "ci")
+		o.do("user create --role deployer,stack=s ci", "context export ci "+bundle+" --user ci")
+		deployer := func(line string, status int, want string) {
+			o.RunWithInput("i1", "", "--context ci "+line, status, want)
+		}
+		o.RunWithInput("i1", "", "context import ci "+bundle, 0, "")
+		deployer("stack deploy --import-data --stack other", 1, "")
+		o.expect(0, "volume ls -q", "^$")
+		deployer("stack deploy --import-data", 0, "Importing")
+		o.expectFile("w2", volumeFor("data"), "rows", "1", 0o640)
+		deployer("stack deploy", 0, "(?s)are not used.*nothing changed")
+	})
+}
+
+func TestProjectDataImportIsRepeatedAfterAFailure(t *testing.T) {
+	withData(t, 1, func(o volumeOperator) {
+		o.checkout("data/rows=1", "./data:/data;"+pinnedToW2)
+		o.Crash(o.Nodes["w2"])
+		o.expect(1, "stack deploy --import-data", `cannot import \./data`)
+		o.expect(1, "stack ps s", "no stack")
+		o.Restart(o.Nodes["w2"])
+		o.expect(1, "stack deploy", "this computer has data")
+		o.AwaitSessions(time.Minute, "w2")
+		o.do("stack deploy --import-data")
+		o.expectFile("w2", volumeFor("data"), "rows", "1", 0o640)
+	})
+}
+
+func TestProjectDataSurvivesTheLossOfAllServers(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.addFiles("data/rows=imported")
+		o.setServices("", "./data:/data")
+		o.do("node update --availability pause w2", "node update --availability pause m1", "stack deploy --import-data")
+		o.fill("w1", "newest", volumeFor("data"))
+		o.do("swarm backup schedule run", "volume backups create "+volumeFor("data"))
+		o.loseAll()
+		o.restoreCluster("--remove-unreachable bucket", 0, "")
+		o.muster("stack deploy --import-data", 0, "are not used.*nothing changed")
+		o.awaitTaskOn("s_a", "i1")
+		o.expectContent("i1", "newest", volumeFor("data"))
 	})
 }
 

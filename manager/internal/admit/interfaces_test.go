@@ -40,6 +40,13 @@ var writers = map[string]writer{
 	"update":   inOrder(scene.put, scene.put),
 	"stack":    inOrder(scene.deploy, scene.deploy),
 	"manifest": inOrder(scene.applyManifest, scene.applyManifest),
+	"stack-with-twin": inOrder(scene.deploy, func(s scene, flags string) string {
+		set, twin := objects(s.spec(flags)), s.spec(flags)
+		twin.Name += "2"
+		set.Services = append(set.Services, &clusterpb.DeclaredService{Spec: twin})
+		r, err := controlpb.NewStackServiceClient(s.Control()).Apply(s.ctx, &controlpb.ApplyRequest{Stack: "app", Objects: set})
+		return outcome(r.GetPlan().GetWarnings(), err)
+	}),
 	"engine": inOrder(scene.put, func(s scene, flags string) string {
 		return s.engineUpdate("", docker.ServiceOf(&clusterpb.Service{Spec: s.spec(flags)}).Spec)
 	}),

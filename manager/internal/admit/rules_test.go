@@ -225,10 +225,7 @@ var rows = []struct {
 	},
 	{
 		code: "shared-host-path", specs: []string{"", "--mount=type=bind,source=/srv/media,target=/m"},
-		then: []string{
-			"service create -d --name app_reader --label com.docker.stack.namespace=app --mount type=bind,source=/srv/media,target=/m,readonly nginx",
-		},
-		writers: "stack", want: "service app_web writes to the host path /srv/media, which is also mounted by app_reader",
+		writers: "stack-with-twin", want: "service app_web writes to the host path /srv/media, which is also mounted by app_web2",
 	},
 	{
 		code: "empty-copy", specs: []string{"", data + ",readonly --replicas=2"},

@@ -280,6 +280,7 @@ func TestValidateService(t *testing.T) {
 		"unlimited soft ulimit above hard": {ulimit("nofile", -1, 1), "ulimit nofile: the soft limit -1"},
 		"ulimits":                          {ulimit("core", 0, -1), ""},
 		"newline in the user":              {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "a\nb" }, `user "a\nb"`},
+		"an empty group":                   {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "1000:" }, ""},
 		"a user and group":                 {func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).User = "www-data:33" }, ""},
 		"unsupported log driver":           {withLogDriver("gelf"), `log driver "gelf": use local, json-file, journald`},
 		"unsupported log option":           {withLogDriver("json-file", "tags", "web"), `log option "tags": the driver json-file supports compress, env`},

@@ -151,6 +151,9 @@ func validateRuntimeSettings(c *clusterpb.ContainerSpec) error {
 }
 
 func validateProcessUser(user string) error {
+	if !strings.Contains(strings.TrimSuffix(user, ":"), ":") { // as in Docker, the group may be empty
+		user = strings.TrimSuffix(user, ":")
+	}
 	if user == "" || groupOnly.MatchString(user) {
 		return nil
 	}

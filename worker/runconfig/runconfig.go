@@ -99,11 +99,12 @@ func Workdir(spec *clusterpb.ContainerSpec, image string) (string, error) {
 
 // User returns the process's user, as NAME|UID[:GROUP|GID]. A spec with only a group keeps the image's user.
 func User(spec *clusterpb.ContainerSpec, image string) string {
-	if !strings.HasPrefix(spec.GetUser(), ":") {
-		return cmp.Or(spec.GetUser(), image)
+	user := spec.GetUser()
+	if !strings.HasPrefix(user, ":") {
+		return cmp.Or(strings.TrimSuffix(user, ":"), image) // the group may be empty
 	}
 	account, _, _ := strings.Cut(image, ":")
-	return cmp.Or(account, "0") + spec.GetUser()
+	return cmp.Or(account, "0") + strings.TrimSuffix(user, ":")
 }
 
 // Hostname returns the spec's hostname, or the task's short ID.

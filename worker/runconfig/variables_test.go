@@ -51,7 +51,7 @@ func FuzzExpand(f *testing.F) {
 }
 
 func TestUser(t *testing.T) {
-	for _, tt := range [][3]string{{"", "app:1", "app:1"}, {"5", "app:1", "5"}, {":7", "app:1", "app:7"}, {":7", "", "0:7"}} {
+	for _, tt := range [][3]string{{"", "app:1", "app:1"}, {"5", "app:1", "5"}, {":7", "app:1", "app:7"}, {":7", "", "0:7"}, {"5:", "app:1", "5"}, {":", "app:1", "app"}} {
 		if got := User(&clusterpb.ContainerSpec{User: tt[0]}, tt[1]); got != tt[2] {
 			t.Errorf("%q: got %s", tt, got)
 		}

@@ -74,11 +74,11 @@ func checkFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
 }
 
 // checkPresent returns errVanished if a repository with recorded backups is gone. A backup would create an empty one,
-// possibly on the disk below a lost mount.
+// possibly on the disk below a lost mount. The backups of a removed volume do not count for a new one with its name.
 func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source) error {
 	set, _ := state.BackupSet(st, m.name)
 	repo, err := repository.Of(st, destination(st), m.name)
-	if err != nil || !hasBackups(set) {
+	if err != nil || !hasBackups(set) || predatesVolume(st, set) {
 		return err
 	}
 	evidence := repo.GetPath() + "/config"
@@ -98,6 +98,12 @@ func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source
 	}
 	return fmt.Errorf(`%w from %s: mount or restore the destination, or run "muster backup setup --force" (or repeat "schedule set") to start without them`,
 		errVanished, destination(st).GetDestination())
+}
+
+// predatesVolume reports whether a set's last backup is older than the volume that has its name now.
+func predatesVolume(st *state.State, set *clusterpb.BackupSet) bool {
+	v, exists := st.Volume(set.GetName())
+	return exists && lastBackup(set).GetStatus().GetLastSuccess().GetAt().AsTime().Before(v.GetCreatedAt().AsTime())
 }
 
 // forgetVanished discards the results of the repositories that are gone, so that their next backups are first ones.

@@ -280,3 +280,48 @@ func TestRestoredCopyIsBackedUpImmediately(t *testing.T) {
 		o.Within(15*time.Second, "a backup of the restored copy", func() bool { return len(o.Repositories.Backups("/data")) == 2 })
 	})
 }
+
+// Another backup of the cluster would pair this data with the new password.
+func TestStatusReportsAMismatch(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.expectMatch(o.muster("backup status", 0, ""))
+		o.release()
+		o.muster("backup status --exit-code", 0, `volume shop_data: its newest backup does not match.*"muster volume backups create shop_data"`)
+		o.do("volume backups create shop_data")
+		o.expectMatch(o.muster("backup status", 0, ""))
+	})
+}
+
+func TestBackupOfAStoppedStackReportsLaterChanges(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.do("stack rm shop")
+		o.backUpLater("shop_data")
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		o.expectMatch(o.muster("backup restore --dry-run shop_data", 0, ""))
+		o.release()
+		o.muster("backup restore --dry-run shop_data", 0, "does not match.*service shop_db was updated later")
+	})
+}
+
+func TestNewVolumeNeedsNoBackupsOfARemovedOne(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.do("stack rm --volumes shop")
+		o.Repositories.Remove("/shop_data")
+		time.Sleep(time.Minute)
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		o.fill("w1", "new", "shop_data")
+		o.do("volume backups create shop_data")
+		o.AwaitFindings("")
+	})
+}
+
+// The earlier backup of the cluster has the old password.
+func TestStatusNoticesTheLossOfTheClustersLastBackup(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.release()
+		o.do("volume backups create shop_data")
+		o.must(os.Remove(filepath.Join(o.WorkDir, "bucket", o.lastClusterBackup())))
+		o.muster("backup status --exit-code", 1, `shop_data +changes since[^\n]*unknown \(backup-missing\).*has disappeared.*muster backup setup`)
+		o.do("backup setup", "backup status --exit-code")
+	})
+}

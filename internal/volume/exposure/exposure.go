@@ -46,6 +46,8 @@ type Inventory struct {
 	Schedule *clusterpb.BackupSchedule
 	// StateBackupAt is the time of the newest backup of the cluster's state at the destination, or nil.
 	StateBackupAt *timestamppb.Timestamp
+	// StateBackupMissing is true if the cluster has stored a later backup than that one.
+	StateBackupMissing bool
 	// DestinationErr is the reason why the destination cannot be read. No repository is read then.
 	DestinationErr error
 	Nodes          []*clusterpb.Node
@@ -136,6 +138,9 @@ func (inv Inventory) stateLoss() (_ *backuppb.Loss, gaps []string) {
 		return unreadable(), []string{"the destination" + Unreadable + errtext.Brief(inv.DestinationErr)}
 	case inv.StateBackupAt == nil:
 		return &backuppb.Loss{Extent: everything}, []string{"the destination has no backup of the cluster: " + setupRemedy}
+	case inv.StateBackupMissing:
+		const gap = "the cluster's last backup has disappeared, and the earlier ones may lack volumes, secrets or the backup key: "
+		return &backuppb.Loss{Extent: unknown, Note: finding.Code(whypb.Cause_CAUSE_BACKUP_MISSING)}, []string{gap + setupRemedy}
 	}
 	return inv.sinceBackup(inv.StateBackupAt), nil
 }

@@ -27,6 +27,8 @@ type Volume struct {
 	// Repositories and HasFiles are as in [rank.Input].
 	Repositories map[string]rank.Repository
 	HasFiles     bool
+	// Mismatched is true if other images, settings or secrets than the current ones ran on the newest backup's data.
+	Mismatched bool
 	// Err is the reason why the volume's repository cannot be read.
 	Err error
 }
@@ -90,6 +92,11 @@ func (inv Inventory) assess(v Volume, e *backuppb.Exposure) (gaps []string) {
 		gaps = append(gaps, fmt.Sprintf(`it has no scheduled backups: run "muster volume update --backup daily %s"`, v.name()))
 	case gap != "":
 		gaps = append(gaps, gap)
+	}
+	if v.Mismatched && e.GetClusterLoss().GetExtent() == changes {
+		// The differences are not named, because the user may be unable to read those services.
+		gaps = append(gaps, fmt.Sprintf(`its newest backup does not match the current release, settings or secrets: `+
+			`once the application works, run "muster volume backups create %s"`, v.name()))
 	}
 	return gaps
 }

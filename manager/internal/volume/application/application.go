@@ -147,7 +147,7 @@ func (a Application) Mismatch(b *nodepb.RepositoryBackup) string {
 		return ""
 	}
 	found := a.differences(b.GetApplication())
-	if len(b.GetApplication()) == 0 {
+	if hasServices := len(b.GetApplication()) > 1; !hasServices { // the entry keyID is always there
 		found = a.changesAfter(b.GetAt().AsTime())
 	}
 	return describe("backup", found)
@@ -211,7 +211,7 @@ func ImageDifference(container, then, now string) []string {
 	return []string{fmt.Sprintf("service %s ran %s instead of %s", container, oldName, newName)}
 }
 
-// changesAfter is for a backup of an earlier release, which has no record.
+// changesAfter is for a backup of an earlier release, which has no record, or of a volume that no service mounted.
 func (a Application) changesAfter(captured time.Time) (found []string) {
 	for _, svc := range a.services {
 		if svc.GetUpdate().GetStartedAt().AsTime().After(captured) {

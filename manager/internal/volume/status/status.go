@@ -76,22 +76,41 @@ func (s *Server) readBackups(ctx context.Context, st *state.State, inv *exposure
 	if err != nil || inv.Schedule == nil {
 		return err
 	}
-	if inv.StateBackupAt, inv.DestinationErr = s.newestStateBackup(ctx); inv.DestinationErr == nil {
+	newest, err := s.newestStateBackup(ctx)
+	if newest.ClusterID != "" {
+		inv.StateBackupAt = timestamppb.New(newest.At)
+		inv.StateBackupMissing = newest.Index < s.expectedIndex(st)
+	}
+	if inv.DestinationErr = err; err == nil {
 		s.Survey(ctx, st, inv.Volumes)
 	}
 	return nil
 }
 
-// newestStateBackup returns the time of the cluster's newest backup, which is nil if there is none.
-func (s *Server) newestStateBackup(ctx context.Context) (newest *timestamppb.Timestamp, _ error) {
+// newestStateBackup returns the name of the cluster's newest backup, or the zero value.
+func (s *Server) newestStateBackup(ctx context.Context) (newest backup.FileName, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, destinationTimeout)
 	defer cancel()
 	files, err := s.StateBackups(ctx)
 	for _, f := range files {
 		name, _ := backup.ParseFileName(f.GetName())
-		if !f.GetOtherCluster() && name.At.After(newest.AsTime()) {
-			newest = timestamppb.New(name.At)
+		if isLater := cmp.Or(name.At.Compare(newest.At), cmp.Compare(name.Index, newest.Index)) > 0; isLater && !f.GetOtherCluster() {
+			newest = name
 		}
 	}
 	return newest, err
+}
+
+// expectedIndex returns the log index of the last backup that the cluster has recorded, or 0 if this manager may be
+// unable to see that file. Each manager may have a directory of its own, unless the volumes are backed up there too.
+func (s *Server) expectedIndex(st *state.State) uint64 {
+	b := st.Cluster().GetBackups()
+	self, _ := st.Node(s.Store.ID())
+	last, _ := backup.ParseFileName(b.GetLastSuccess().GetName())
+	isShared := b.GetSpec().GetS3Secret() != "" || b.GetSpec().GetVolumes()
+	isVisible := isShared || b.GetLastSuccess().GetHostname() == self.GetDescription().GetHostname()
+	if !isVisible || last.Index < st.Cluster().GetRecovery().GetEpoch() {
+		return 0
+	}
+	return last.Index
 }

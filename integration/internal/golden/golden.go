@@ -38,6 +38,18 @@ type goldenContents struct {
 	Kubernetes []goldenQuery
 }
 
+func readContents(t *testing.T, release releases.Release) (contents goldenContents) {
+	t.Helper()
+	data, err := os.ReadFile(release.Golden("contents.json"))
+	if err := errors.Join(err, json.Unmarshal(data, &contents)); err != nil {
+		t.Fatal(err)
+	}
+	return contents
+}
+
+// skew returns the offset of a clock that shows a minute after the nodes were powered off.
+func (c goldenContents) skew() time.Duration { return time.Until(c.Stopped.Add(time.Minute)) }
+
 type goldenQuery struct {
 	Args   []string
 	Output []any
@@ -61,13 +73,9 @@ func goldenRack(t *testing.T, bin, helpers string) *nodes.Rack {
 // Check opens the state directories, the contexts and the backup that a release wrote.
 func Check(t *testing.T, release releases.Release) {
 	t.Helper()
-	var contents goldenContents
-	data, err := os.ReadFile(release.Golden("contents.json"))
-	if err := errors.Join(err, json.Unmarshal(data, &contents)); err != nil {
-		t.Fatal(err)
-	}
+	contents := readContents(t, release)
 	older := expectStopFirst(contents.State)
-	skew := time.Until(contents.Stopped.Add(time.Minute))
+	skew := contents.skew()
 	c := fleet.Of(goldenRack(t, skewedBin(t, skew), needs.Runtime(t)), t)
 	manager, worker, spare := c.Nodes[0], c.Nodes[1], c.Spare[0]
 	for _, n := range c.Nodes {

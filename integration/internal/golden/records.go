@@ -2,7 +2,6 @@ package golden
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -110,17 +109,10 @@ func checkVerdicts(t *testing.T, manager *nodes.Node) (passed string) {
 func checkDoubtfulRestore(t *testing.T, c *fleet.Fleet, manager *nodes.Node) {
 	t.Helper()
 	passed := checkVerdicts(t, manager)
-	url := "http://" + manager.Name + ":8118"
 	states := manager.MustMuster("service", "ps", "--format", "{{.Node}} {{.CurrentState}}", "orders")
 	if strings.Contains(states, manager.Name) {
 		t.Fatalf("the service orders has not waited for the choice of a backup:\n%s", states)
 	}
 	manager.MustMuster("volume", "backups", "restore", "orders", passed)
-	c.Eventually("orders to serve the backup that has passed", fleet.Converge, func() error {
-		page, err := fetchPage(t.Context(), c, manager, url, http.Header{})
-		if err == nil && page.Body != "content that passed" {
-			return fmt.Errorf("the response is %q", page.Body)
-		}
-		return err
-	})
+	awaitOrders(t, c, manager)
 }

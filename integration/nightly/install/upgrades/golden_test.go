@@ -13,3 +13,11 @@ func TestGoldenOfOlderReleases(t *testing.T) {
 		t.Run(release.Name(), func(t *testing.T) { golden.Check(t, release) })
 	}
 }
+
+// TestRecoveryFromBackupsOfReleases omits the first release, which had no backups. It is not parallel, because it needs
+// the same addresses as TestGoldenOfOlderReleases.
+func TestRecoveryFromBackupsOfReleases(t *testing.T) {
+	for _, release := range releases.Numbered(t) {
+		t.Run(release.Name(), func(t *testing.T) { golden.CheckRecovery(t, release) })
+	}
+}

@@ -1,5 +1,5 @@
 // Package schedules is the fault injection suite for the in-process cluster. integration/FAULTS.md describes how to run it
-// and what a seed determines. It has four kinds of random schedule.
+// and what a seed determines. It has five kinds of random schedule.
 //
 // TestSchedules and TestSchedulesWithDatabase inject faults into processes, disks, links and clocks while clients read
 // and write, and check that the responses are linearizable. Some faults last about as long as a node's lease, and must
@@ -26,6 +26,17 @@
 // if it never reaches an action or a marked branch. The variable knownFaults lists the violations that are tolerated.
 //
 // To cover a new feature, add an action that runs its command and records the expected result in the operator.
+//
+// TestBulkBackupSchedules (backup_*_test.go) acts like the owner of a few stacks with databases. Each schedule ends with
+// the loss of all nodes. A promise is a cell "changes since" that "backup status" has printed just before. The rules are:
+//
+//  1. After the guide's commands, a database has the rows that it had at the promised time, or at a later one. This
+//     also holds for the loss of one node, and for a restore, a copy or a removed stack in a running cluster.
+//  2. The recovered application can log in, and is not older than the schema. The only excuse is a warning that the
+//     backup does not match. For the loss of all nodes, both the status and the recovery must have printed it.
+//  3. No restore chooses data that has failed its test, unless the owner names that backup.
+//  4. Each restore prints an undo, which brings back every row.
+//  5. After a successful backup or setup, the status gives a promise, unless the data was damaged.
 //
 // TestBulkFailoverSchedules (failover_*_test.go) runs a database with an automatic failover, next to twins
 // without the setting. Its rules are:

@@ -10,13 +10,8 @@ import (
 // shrinkBudget limits the number of reruns for one failure.
 const shrinkBudget = 60
 
-func replay(t *testing.T, seed uint64) func([]turn) outcome {
-	t.Helper()
-	return func(turns []turn) outcome { return play(t, seed, turns) }
-}
-
 // shrink removes ever shorter runs of turns from a failed history, for as long as a rerun has the same kind of violation.
-func shrink(failed outcome, rerun func([]turn) outcome) outcome {
+func shrink[T actor](failed outcomeOf[T], rerun func([]turnOf[T]) outcomeOf[T]) outcomeOf[T] {
 	kind, budget := errors.Unwrap(failed.violation), shrinkBudget
 	for size := (len(failed.turns) + 1) / 2; size > 0; size /= 2 {
 		for i := 0; i < len(failed.turns) && size < len(failed.turns) && budget > 0; budget-- {

@@ -4,23 +4,12 @@
 package schedules
 
 import (
-	"context"
 	"errors"
-	"fmt"
-	"maps"
-	legacyrand "math/rand"
 	"math/rand/v2"
-	"os"
 	"regexp"
-	"runtime"
-	"runtime/debug"
-	"slices"
-	"strings"
 	"testing"
-	"testing/cryptotest"
 	"time"
 
-	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/needs"
 )
 
@@ -97,71 +86,15 @@ var branches = []branch{
 // runs a fixed share.
 func TestBulkOperatorSchedules(t *testing.T) {
 	needs.Bulk(t)
-	seed, want := uint64(1), setting(t, "MUSTER_SCHEDULES", defaultSchedules)
-	if os.Getenv("MUSTER_SCHEDULES") != "" {
-		seed = rand.Uint64N(1e9)
-	}
-	seed = setting(t, "MUSTER_TEST_SEED", seed)
-	t.Logf("MUSTER_TEST_SEED=%d MUSTER_SCHEDULES=%d", seed, want)
-
-	// Runs of one seed can differ, so continue for a while if something has not been reached yet.
-	reached, done := make(map[string]int), uint64(0)
-	for ; done < want || done < want+2*defaultSchedules && len(unreached(reached, want)) > 0; done += schedulesPerHistory {
-		r := play(t, seed, nil)
-		if r.violation != nil {
-			t.Fatalf("%s\n%s", shrink(r, replay(t, seed)), replayHint(t, seed, schedulesPerHistory, 5))
+	sweep(t, play, func(schedules uint64) []string {
+		names := coverage(actions, branches)
+		for _, f := range knownFaults {
+			if schedules >= longRun {
+				names = append(names, "known fault: "+f.description)
+			}
 		}
-		for name, n := range r.reached {
-			reached[name] += n
-		}
-		seed = rand.New(rand.NewPCG(seed, 2)).Uint64N(1e9)
-	}
-	var counts []string
-	for _, name := range slices.Sorted(maps.Keys(reached)) {
-		counts = append(counts, fmt.Sprintf("%6d %s", reached[name], name))
-	}
-	t.Logf("%d schedules reached:\n%s", done, strings.Join(counts, "\n"))
-	for _, name := range unreached(reached, want) {
-		t.Errorf("never reached: %s", name)
-	}
-}
-
-// unreached returns the actions, branches and known faults that a run of the given length lacks.
-func unreached(reached map[string]int, schedules uint64) (names []string) {
-	if schedules < defaultSchedules {
-		return nil
-	}
-	for _, a := range actions {
-		names = append(names, a.name)
-	}
-	for _, b := range branches {
-		names = append(names, string(b))
-	}
-	for _, f := range knownFaults {
-		if schedules >= longRun {
-			names = append(names, "known fault: "+f.description)
-		}
-	}
-	return slices.DeleteFunc(names, func(name string) bool { return reached[name] > 0 })
-}
-
-// A turn is one action in a history. The action takes its arguments from the seed and the current situation, so a turn
-// keeps its meaning when earlier ones are removed.
-type turn struct {
-	action *action
-	seed   uint64
-}
-
-// outcome is the result of one cluster's history.
-type outcome struct {
-	turns      []turn
-	transcript []string
-	reached    map[string]int
-	violation  error
-}
-
-func (r outcome) String() string {
-	return fmt.Sprintf("%v\nafter these %d steps:\n%s", r.violation, len(r.turns), strings.Join(r.transcript, "\n"))
+		return names
+	})
 }
 
 // play runs the turns on a new cluster until a rule is violated. If turns is nil, it generates them from the seed.
@@ -174,45 +107,22 @@ func play(t *testing.T, seed uint64, turns []turn) outcome {
 		r := rand.New(rand.NewPCG(seed, 3))
 		for i := 0; turns == nil && i < schedulesPerHistory; i++ {
 			for range actionsPerSchedule {
-				o.take(turn{o.choose(r), r.Uint64()})
+				o.take(turn{choose(r, actions, o), r.Uint64()})
 			}
 			o.take(turn{repairAction, r.Uint64()})
 		}
 	})
 }
 
-// withOperator calls f with a new cluster. The seed determines its layout, IDs, keys and raft's timers. A single
-// thread makes the order of goroutines more repeatable, but Go cannot seed select, map order or math/rand/v2.
-func withOperator(t *testing.T, seed uint64, f func(*operator)) (result outcome) {
+// withOperator calls f with a new cluster.
+func withOperator(t *testing.T, seed uint64, f func(*operator)) outcome {
 	t.Helper()
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-		cryptotest.SetGlobalRandom(t, seed)
-		legacyrand.Seed(int64(seed)) //nolint:staticcheck // raft uses the global source
-		r := rand.New(rand.NewPCG(seed, 0))
-		cfg, dir := operatorConfig(r), t.TempDir()
-		defer func() {
-			if t.Failed() {
-				t.Logf("the steps were:\n%s", strings.Join(result.transcript, "\n"))
-			}
-		}()
-		j := &journal{outcome: outcome{reached: make(map[string]int)}}
-		// A controller that never stops proposing also stops the fake clock.
-		defer time.AfterFunc(realTimeLimit, func() {
-			j.mu.Lock()
-			defer j.mu.Unlock()
-			debug.SetTraceback("all")
-			panic(fmt.Sprintf("seed %d is stuck after these steps:\n%s", seed, strings.Join(j.transcript, "\n")))
-		}).Stop()
-		cluster.Run(t, cfg, func(ctx context.Context, c *cluster.Cluster) {
-			c.WorkDir = dir
-			o := newOperator(ctx, c, r, j)
-			defer func() { result = o.finish() }()
-			o.setUp()
-			f(o)
-		})
+	return withDriver(t, seed, operatorConfig, func(d driver) {
+		o := newOperator(d)
+		defer o.finish()
+		o.setUp()
+		f(o)
 	})
-	return result
 }
 
 // TestOperatorRulesCanFail breaks each rule behind the operator's back.

@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -30,16 +29,6 @@ const (
 	tickPeriod = time.Second
 )
 
-// An action is something that an operator does, or that happens to one.
-type action struct {
-	name string
-	// weight is the relative chance of the action whenever it is possible. Actions that are rarely possible have a high
-	// weight, so that schedules reach deep into an incident.
-	weight   int
-	possible func(*operator) bool
-	do       func(*operator)
-}
-
 var (
 	actions = slices.Concat(
 		automaticActions, backupTestActions, failoverActions, forkActions, hostActions, imageActions, joinActions,
@@ -55,10 +44,7 @@ func always(*operator) bool { return true }
 // operator runs the services web and db on a cluster. It acts and checks only through commands, the API, clients and
 // the hosts' power and cables. Its fields record the results that its actions should have.
 type operator struct {
-	*journal
-	cluster *cluster.Cluster
-	ctx     context.Context
-	rand    *rand.Rand // of the current turn
+	driver
 
 	managers, workers hosts
 	web               website
@@ -139,8 +125,8 @@ func operatorConfig(r *rand.Rand) cluster.Config {
 	}
 }
 
-func newOperator(ctx context.Context, c *cluster.Cluster, r *rand.Rand, j *journal) *operator {
-	o := &operator{journal: j, cluster: c, ctx: ctx, rand: r}
+func newOperator(d driver) *operator {
+	o, c := &operator{driver: d}, d.cluster
 	o.crashedAt = make(map[string]time.Time)
 	o.data = protection{snapshots: make(map[string]snapshot), former: make(map[string]bool)}
 	for _, n := range c.Managers() {
@@ -205,21 +191,9 @@ func (o *operator) startClients() {
 	}
 }
 
-func (o *operator) finish() outcome {
+func (o *operator) finish() {
 	o.stopClients()
 	o.inbox.close()
-	return o.outcome
-}
-
-// choose returns one of the possible actions.
-func (o *operator) choose(r *rand.Rand) *action {
-	var lots []*action
-	for i, a := range actions {
-		if a.possible(o) {
-			lots = append(lots, slices.Repeat([]*action{&actions[i]}, a.weight)...)
-		}
-	}
-	return pick(r, lots)
 }
 
 // take performs a turn if it is possible, and checks the rules.
@@ -253,21 +227,6 @@ func (o *operator) check() {
 	o.await(o.events.check)
 }
 
-// await reports the check's violation if it lasts for convergeTimeout.
-func (o *operator) await(check func() error) {
-	deadline := time.Now().Add(convergeTimeout)
-	for delay := tickPeriod; !o.failed(); delay = min(2*delay, 8*time.Second) {
-		err := check()
-		if err == nil || o.isKnown(err) {
-			return
-		}
-		if time.Now().After(deadline) {
-			o.report(err)
-		}
-		time.Sleep(delay)
-	}
-}
-
 // repair ends all faults and applies the documented remedies. The checks then require that everything works.
 func (o *operator) repair() {
 	for _, h := range o.hosts().where((*host).isAway) {
@@ -290,19 +249,7 @@ func (o *operator) muster(format string, args ...any) cluster.Output {
 	return o.musterOn(pick(o.rand, o.managers.where((*host).isOnline)), fmt.Sprintf(format, args...))
 }
 
-func (o *operator) musterOn(h *host, line string) cluster.Output {
-	ctx, cancel := context.WithTimeout(o.ctx, commandTimeout)
-	defer cancel()
-	args := strings.Fields(line)
-	o.notef("%s$ muster %s", h.Name, strings.Join(args, " "))
-	out := h.Muster(ctx, args...)
-	if out.Status != 0 {
-		lines := strings.Split(strings.TrimSpace(out.Err), "\n")
-		i := max(0, slices.IndexFunc(lines, func(l string) bool { return strings.HasPrefix(l, "muster:") }))
-		o.notef("#    exit status %d: %s", out.Status, lines[i])
-	}
-	return out
-}
+func (o *operator) musterOn(h *host, line string) cluster.Output { return o.run(h.Node, "", line) }
 
 // must runs a command that has no reason to fail.
 func (o *operator) must(format string, args ...any) bool {

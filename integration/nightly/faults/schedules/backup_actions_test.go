@@ -15,7 +15,7 @@ import (
 var (
 	ownerActions = []actionOf[*owner]{
 		forApp("deploy a new stack", 4, absent, (*owner).create),
-		forApp("remove a stack with its volume", 1, deployed, (*owner).discard),
+		forApp("remove a stack with its volume", 2, deployed, (*owner).remove),
 		forApp("remove a stack and keep its volume", 1, deployed, (*owner).stop),
 		forApp("deploy a stack on its volume", 3, stopped, (*owner).resume),
 		forApp("release with a migration", 3, deployed, (*owner).release),
@@ -27,6 +27,9 @@ var (
 		forApp("restore a named backup", 2, deployed, (*owner).restoreNamed),
 		forApp("move a volume", 1, deployed, (*owner).move),
 		forApp("add a standby", 2, deployed, (*owner).addStandby),
+		{"bring back a removed stack", 8, func(o *owner) bool { return len(o.restorable()) > 0 }, (*owner).bringBack},
+		{"copy a stack", 2, canCopy, func(o *owner) { o.copyStack(false) }},
+		{"rename a stack", 2, canCopy, func(o *owner) { o.copyStack(true) }},
 		{"import the rows again", 2, func(o *owner) bool { return len(o.damaged()) > 0 }, (*owner).reimport},
 		{"lose a node", 4, func(o *owner) bool { return len(o.dataNodes()) > 0 }, (*owner).loseNode},
 		forApp("lose all nodes during a command", 3, deployed, (*owner).loseAllDuringCommand),
@@ -129,7 +132,7 @@ func (o *owner) reimport() {
 // restoreNewest restores a stack although nothing is lost.
 func (o *owner) restoreNewest(a *app) {
 	c, before := o.claim(a, o.readStatus().of(a).clusterLoss), o.dbs.current(a.volume())
-	out := o.muster("backup restore --yes %s", a.name)
+	out := o.muster("backup restore --yes --removed=false %s", a.name)
 	if c.isGiven() {
 		o.expectSuccess(out)
 		o.verify(c)
@@ -217,13 +220,17 @@ func (o *owner) emptyDestination() {
 	for _, a := range apps {
 		o.notef("# the repository of %s is deleted", a.volume())
 		o.cluster.Repositories.Remove("/" + a.volume())
-		a.failedDamage = 0 // the verdict is gone
+		a.failedDamage, a.lastPromise = 0, promise{} // the verdict is gone too
 	}
 }
 
 func (o *owner) repeatSetup() {
 	started := time.Now()
-	o.must("backup setup")
+	out := o.muster("backup setup")
+	if o.emptied && strings.Contains(out.Err, "add --force") {
+		out = o.muster("backup setup --force")
+	}
+	o.expectSuccess(out)
 	o.emptied = false
 	for _, a := range o.inState(deployed) {
 		o.expectPromise(a, started)

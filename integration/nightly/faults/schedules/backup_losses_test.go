@@ -46,8 +46,8 @@ func (o *owner) loseNode() {
 			continue
 		}
 		out := o.muster("backup restore --lost --yes %s", c.app.name)
-		if isDamaged := o.dbs.current(c.app.volume()).Damage != 0; isDamaged && strings.Contains(out.Err, "it failed its test") {
-			o.salvage(c.app) // a test has ended after the status
+		if o.hasFailedMeanwhile(c.app, out) {
+			o.salvage(c.app)
 			continue
 		}
 		o.expectSuccess(out)
@@ -56,14 +56,19 @@ func (o *owner) loseNode() {
 			o.reach(standbyPromised)
 		} else {
 			o.checkChoice(c.app, o.awaitStart(c, errNotDone))
-			o.checkLogin(c.app, out.Err)
 		}
+		o.checkLogin(c.app, out.Err)
 		c.app.failedDamage = 0
 		o.awaitRunning(c.app)
 		o.resetLogin(c.app)
 	}
 	o.must("node rm --force %s", lost.Name)
 	o.addNodes()
+}
+
+// hasFailedMeanwhile reports whether a restore has requested a choice because of a test that ended after the status.
+func (o *owner) hasFailedMeanwhile(a *app, restore cluster.Output) bool {
+	return a.wasDamaged && restore.Status != 0 && strings.Contains(restore.Err, "failed its test")
 }
 
 // salvage recovers a lost volume for which the status has promised nothing. It takes the suggested backup, or else
@@ -93,7 +98,7 @@ func (o *owner) loseAll() { o.recoverCluster(o.readStatus()) }
 func (o *owner) loseAllDuringCommand(a *app) {
 	before, manager := o.readStatus().of(a), o.members[0]
 	line := pick(o.rand, []string{
-		"backup setup", "volume backups create " + a.volume(), "volume backups test " + a.volume(), "backup restore --yes " + a.name,
+		"backup setup", "volume backups create " + a.volume(), "volume backups test " + a.volume(), "backup restore --yes " + a.volume(),
 		"volume move --to " + pick(o.rand, o.members).Name + " " + a.volume(),
 	})
 	var command sync.WaitGroup
@@ -145,7 +150,8 @@ func (o *owner) recoverCluster(status backupStatus) {
 	}
 	o.addNodes()
 	for _, c := range claims {
-		o.checkRecovered(c, status.of(c.app).notes, out)
+		warning := regexp.MustCompile(`volume ` + c.app.volume() + `\b.*` + mismatchWarning).FindString(out.Out + out.Err)
+		o.checkRecovered(c, status.of(c.app).notes, warning)
 	}
 	for _, a := range o.apps {
 		switch {
@@ -160,8 +166,8 @@ func (o *owner) recoverCluster(status backupStatus) {
 	}
 }
 
-// checkRecovered checks one stack after the restore of the cluster.
-func (o *owner) checkRecovered(c claim, notes string, restore cluster.Output) {
+// checkRecovered checks a stack that a restore has created. It deploys the stack if the backup has only its data.
+func (o *owner) checkRecovered(c claim, outputs ...string) {
 	hasServices := o.lists("service", c.app.name+"_db")
 	if !hasServices {
 		o.storeSecret(c.app)
@@ -170,8 +176,7 @@ func (o *owner) checkRecovered(c claim, notes string, restore cluster.Output) {
 	o.verify(c)
 	o.checkChoice(c.app, o.awaitStart(c, errNotDone))
 	if hasServices {
-		warning := regexp.MustCompile(`volume ` + c.app.volume() + `\b.*` + mismatchWarning).FindString(restore.Out + restore.Err)
-		o.checkLogin(c.app, notes, warning)
+		o.checkLogin(c.app, outputs...)
 	}
 }
 
@@ -179,7 +184,7 @@ func (o *owner) checkRecovered(c claim, notes string, restore cluster.Output) {
 func (o *owner) startOver() {
 	o.reach(clusterGone)
 	for _, a := range o.apps {
-		a.state = absent
+		a.state, a.lastPromise = absent, promise{}
 	}
 	o.report(o.members[0].Found(o.ctx, &nodepb.InitClusterRequest{Spec: ownerConfig(o.rand).Spec}))
 	o.addNodes()

@@ -50,6 +50,8 @@ type app struct {
 	wasDamaged bool
 	// failedDamage is the damage that a test has found in the current copy, or 0.
 	failedDamage int
+	// lastPromise is the status of a removed stack's volume before the removal.
+	lastPromise promise
 }
 
 func (a *app) volume() string { return a.name + "_data" }
@@ -181,7 +183,7 @@ func (o *owner) deploy(a *app) {
 	o.dbs.locked(func() { o.dbs.initial[a.volume()] = content{Logins: []string{a.password}} })
 	o.notef("# %s has release %d and %s", a.name, a.release, a.password)
 	o.must("stack deploy -q --on-drift overwrite -c %s.yaml %s", a.name, a.name)
-	a.state = deployed
+	a.state, a.lastPromise = deployed, promise{}
 	o.awaitRunning(a)
 }
 

@@ -27,8 +27,9 @@ func receiverKind() *kind[*clusterpb.Receiver] {
 		},
 		object: (*raftpb.SnapshotItem).GetReceiver,
 		shiftTimes: func(r *clusterpb.Receiver, by time.Duration) *clusterpb.Receiver {
+			r = shallow(r)
+			shiftBack(by, &r.DeploysSince)
 			if r.GetStatus() != nil {
-				r = shallow(r)
 				r.Status = shallow(r.GetStatus())
 				shiftBack(by, &r.Status.LastHeartbeatAt, &r.Status.RetryAt)
 			}
@@ -75,7 +76,11 @@ func (tx *tx) createReceiver(c *raftpb.CreateReceiver) error {
 	case tx.receivers.len() >= maxReceivers:
 		return reject(exhausted, "there are %d receivers already: remove one", maxReceivers)
 	}
-	set(tx, &tx.receivers, &clusterpb.Receiver{Version: tx.index, Spec: c.GetSpec(), Url: c.GetUrl()})
+	r := &clusterpb.Receiver{Version: tx.index, Spec: c.GetSpec(), Url: c.GetUrl()}
+	if c.GetSpec().GetDeploys() {
+		r.DeploysSince = tx.stamp
+	}
+	set(tx, &tx.receivers, r)
 	return nil
 }
 
@@ -99,6 +104,8 @@ func (tx *tx) queueNotifications(c *raftpb.QueueNotifications) {
 	maps.Copy(r.Open, old.GetOpen())
 	for _, n := range c.GetNotifications() {
 		switch f, open := r.GetOpen()[n.GetFindingId()]; {
+		case n.GetDeploy() != nil:
+			r.Deploys = tx.withDeploy(r.GetDeploys(), n.GetDeploy())
 		case n.GetEndedAt() != nil && open:
 			delete(r.Open, n.GetFindingId())
 		case n.GetEndedAt() != nil:
@@ -120,6 +127,19 @@ func (tx *tx) queueNotifications(c *raftpb.QueueNotifications) {
 		r.Queue = append(r.Queue, n)
 	}
 	set(tx, &tx.receivers, r)
+}
+
+// withDeploy returns a copy of a receiver's deploys that has d, and lacks those of removed stacks and services.
+func (tx *tx) withDeploy(old map[string]*clusterpb.DeployResult, d *clusterpb.DeployResult) map[string]*clusterpb.DeployResult {
+	deploys := make(map[string]*clusterpb.DeployResult, len(old)+1)
+	maps.Copy(deploys, old)
+	maps.DeleteFunc(deploys, func(id string, _ *clusterpb.DeployResult) bool {
+		_, isStack := tx.stacks.get(id)
+		_, isService := tx.services.get(id)
+		return !isStack && !isService
+	})
+	deploys[d.GetId()] = &clusterpb.DeployResult{Revision: d.GetRevision(), StartedAt: d.GetStartedAt(), Failed: d.GetFailed()}
+	return deploys
 }
 
 func (tx *tx) recordDelivery(d *raftpb.RecordDelivery) {

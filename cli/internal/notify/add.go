@@ -18,9 +18,9 @@ import (
 // maxURLFile allows for UTF-16 and blank lines.
 const maxURLFile = 4 * receiver.MaxURL
 
-var formats = flags.OneOf([]string{"json", "slack", "ntfy", "discord"}, map[string]clusterpb.ReceiverSpec_Format{
+var formats = flags.OneOf([]string{"json", "slack", "ntfy", "discord", "telegram", "email"}, map[string]clusterpb.ReceiverSpec_Format{
 	"json": clusterpb.ReceiverSpec_FORMAT_JSON, "slack": clusterpb.ReceiverSpec_FORMAT_SLACK, "ntfy": clusterpb.ReceiverSpec_FORMAT_NTFY,
-	"discord": clusterpb.ReceiverSpec_FORMAT_DISCORD,
+	"discord": clusterpb.ReceiverSpec_FORMAT_DISCORD, "telegram": clusterpb.ReceiverSpec_FORMAT_TELEGRAM, "email": clusterpb.ReceiverSpec_FORMAT_EMAIL,
 })
 
 func newAddCommand(env *command.Env) *cobra.Command {
@@ -49,11 +49,13 @@ func newAddCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&urlFlag, "url", "", "http or https URL to post to")
+	fs.StringVar(&urlFlag, "url", "", "http or https URL to post to, or smtp://USER:PASSWORD@HOST?from=ADDRESS&to=ADDRESS")
 	fs.StringVar(&urlFile, "url-file", "", "read the URL from a file, or from standard input with -")
-	flags.Default(flags.Var(fs, "format", "", "json, slack, ntfy or discord", formats, flags.Into(&spec.Format)), "json, except for hooks.slack.com, ntfy.sh and discord.com")
+	format := flags.Var(fs, "format", "", "json, slack, ntfy, discord, telegram or email", formats, flags.Into(&spec.Format))
+	flags.Default(format, "that of a well-known host or an SMTP URL, otherwise json")
 	flags.Var(fs, "heartbeat", "", "also send a heartbeat at this interval", flags.Duration, flags.Into(&spec.Heartbeat))
 	fs.BoolVar(&spec.ErrorsOnly, "errors-only", false, "send only errors, their ends and automatic failovers")
+	fs.BoolVar(&spec.Deploys, "deploys", false, "also send the result of each deploy and rollback")
 	return cmd
 }
 

@@ -29,6 +29,7 @@ func newListCommand(env *command.Env) *cobra.Command {
 				{Field: "LastDelivery", Header: "LAST DELIVERY"},
 				{Field: "Error", Header: "ERROR"},
 				{Field: "ErrorsOnly", Header: "ERRORS ONLY", Hidden: true},
+				{Field: "Deploys", Header: "DEPLOYS", Hidden: true},
 				{Field: "ID", Header: "ID", Hidden: true}, // the name, printed by --quiet
 			}
 		},
@@ -43,8 +44,9 @@ func newListCommand(env *command.Env) *cobra.Command {
 			}
 			return render.Row{
 				"ID": r.GetSpec().GetName(), "Name": r.GetSpec().GetName(), "Heartbeat": heartbeat, "ErrorsOnly": strconv.FormatBool(r.GetSpec().GetErrorsOnly()),
-				"Format": strings.ToLower(strings.TrimPrefix(r.GetFormat().String(), "FORMAT_")),
-				"Status": status(r.GetStatus()), "Queued": strconv.Itoa(int(r.GetQueued())),
+				"Format":  strings.ToLower(strings.TrimPrefix(r.GetFormat().String(), "FORMAT_")),
+				"Deploys": strconv.FormatBool(r.GetSpec().GetDeploys()),
+				"Status":  status(r.GetStatus()), "Queued": strconv.Itoa(int(r.GetQueued())),
 				"LastDelivery": human.Ago(r.GetStatus().GetLastSuccessAt(), env.Now()), "Error": r.GetStatus().GetErr(),
 			}
 		}),

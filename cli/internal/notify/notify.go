@@ -20,7 +20,7 @@ func connect(env *command.Env) func() (receiverClient, error) {
 
 // New returns the notify command.
 func New(env *command.Env) *cobra.Command {
-	return command.Group("notify", "Send findings to Slack, ntfy or a webhook",
+	return command.Group("notify", "Send findings and deploys by mail, to a chat or to a webhook",
 		newAddCommand(env), newListCommand(env), newRemoveCommand(env), newTestCommand(env))
 }
 

@@ -106,12 +106,15 @@ func ServeWebhook(c *cluster.Cluster, host string) *Webhook {
 	return h
 }
 
-// Count returns how often the accepted requests contain a text.
-func (h *Webhook) Count(text string) int {
+// Text returns the bodies of the accepted requests.
+func (h *Webhook) Text() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return strings.Count(string(h.Bodies), text)
+	return string(h.Bodies)
 }
+
+// Count returns how often the accepted requests contain a text.
+func (h *Webhook) Count(text string) int { return strings.Count(h.Text(), text) }
 
 // Outcomes is a short name for the counts of a route's responses.
 type Outcomes = routestatspb.Outcomes

@@ -107,6 +107,8 @@ const (
 	RejectionCodes = Gate(format.Seventh) // the scheduler's reasons for a pending task
 	StackEvidence  = Gate(format.Seventh) // the guards use a stack's routes, and expect the port to which a route moves
 
+	MoreReceivers = Gate(format.Seventh) // mail, Telegram and deploys
+
 	FencedAge = Gate(format.Seventh) // a removed node's copy counts as lost from the end of an extended lease
 
 	RequestHistories = Gate(format.Seventh) // every proxy reports the latest requests of its routes

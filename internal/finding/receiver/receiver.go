@@ -5,6 +5,7 @@ package receiver
 import (
 	"cmp"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,21 +47,46 @@ func ValidateName(name string) error {
 }
 
 func validateURL(raw string, format clusterpb.ReceiverSpec_Format) error {
-	switch u, err := url.Parse(raw); {
+	switch {
 	case raw == "":
 		return errtext.Invalidf("the URL is empty")
 	case len(raw) > MaxURL:
 		return errtext.Invalidf("the URL is longer than %d bytes", MaxURL)
 	case !utf8.ValidString(raw) || strings.ContainsFunc(raw, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }):
 		return errtext.Invalidf("the URL must be one line of text without spaces")
-	case err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || !isPort(cmp.Or(u.Port(), "80")):
-		return errtext.Invalidf("the URL must have the form http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], with special characters percent-encoded")
 	case strings.Contains(raw, "#"):
 		return errtext.Invalidf(`the part of the URL after "#" would not be sent: remove it, or write "#" as %%23`)
+	case format == clusterpb.ReceiverSpec_FORMAT_EMAIL:
+		_, err := ParseMail(raw)
+		return err
+	}
+	return validateHTTP(raw, format)
+}
+
+func validateHTTP(raw string, format clusterpb.ReceiverSpec_Format) error {
+	switch u, err := url.Parse(raw); {
+	case err != nil || u.Scheme != "http" && u.Scheme != "https" || !hasHost(u):
+		return errtext.Invalidf("the URL must have the form http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], with special characters percent-encoded")
 	case format == clusterpb.ReceiverSpec_FORMAT_NTFY && strings.Trim(u.Path, "/") == "":
 		return errtext.Invalidf("an ntfy URL must end with the topic, as in https://ntfy.sh/TOPIC")
+	case format == clusterpb.ReceiverSpec_FORMAT_TELEGRAM:
+		_, err := ParseTelegram(raw)
+		return err
 	}
 	return nil
+}
+
+func hasHost(u *url.URL) bool { return u.Hostname() != "" && isPort(cmp.Or(u.Port(), "80")) }
+
+// parseQuery reads a query that may have only the given keys.
+func parseQuery(raw string, keys ...string) (query url.Values, ok bool) {
+	query, err := url.ParseQuery(raw)
+	for key := range query {
+		if !slices.Contains(keys, key) {
+			return nil, false
+		}
+	}
+	return query, err == nil
 }
 
 func isPort(s string) bool {
@@ -70,16 +96,27 @@ func isPort(s string) bool {
 
 // Format returns the format of a receiver's messages.
 func Format(spec *clusterpb.ReceiverSpec, rawURL string) clusterpb.ReceiverSpec_Format {
-	var byHost clusterpb.ReceiverSpec_Format
+	return cmp.Or(spec.GetFormat(), formatOf(rawURL))
+}
+
+func formatOf(rawURL string) clusterpb.ReceiverSpec_Format {
+	if scheme, _, _ := strings.Cut(rawURL, "://"); isMailScheme(strings.ToLower(scheme)) {
+		return clusterpb.ReceiverSpec_FORMAT_EMAIL
+	}
 	switch hostOf(rawURL) {
 	case "hooks.slack.com":
-		byHost = clusterpb.ReceiverSpec_FORMAT_SLACK
+		return clusterpb.ReceiverSpec_FORMAT_SLACK
 	case "ntfy.sh":
-		byHost = clusterpb.ReceiverSpec_FORMAT_NTFY
+		return clusterpb.ReceiverSpec_FORMAT_NTFY
 	case "discord.com", "ptb.discord.com", "canary.discord.com", "discordapp.com", "ptb.discordapp.com", "canary.discordapp.com":
-		byHost = clusterpb.ReceiverSpec_FORMAT_DISCORD
+		return clusterpb.ReceiverSpec_FORMAT_DISCORD
+	case "api.telegram.org":
+		// A URL with a fixed text works with the format JSON.
+		if hasText := strings.Contains(rawURL, "?text=") || strings.Contains(rawURL, "&text="); !hasText {
+			return clusterpb.ReceiverSpec_FORMAT_TELEGRAM
+		}
 	}
-	return cmp.Or(spec.GetFormat(), byHost, clusterpb.ReceiverSpec_FORMAT_JSON)
+	return clusterpb.ReceiverSpec_FORMAT_JSON
 }
 
 // Heartbeat returns the interval at which heartbeats are sent, or nil if there are none.

@@ -77,9 +77,13 @@ func (n *Notifier) sendOrAbridge(ctx context.Context, r *clusterpb.Receiver, m m
 	if !rejectsContent(err) || len(m.notifications) != 1 || r.GetStatus().GetFailures() == 0 || !wait.Sleep(ctx, time.Second) {
 		return retryAfter, err
 	}
+	const rejected = "the receiver rejected the details"
 	short := proto.CloneOf(m.notifications[0])
-	f := short.GetFinding()
-	f.Cause, f.Remedy, f.Commands = "the receiver rejected the details", "Run muster findings", nil
+	if f := short.GetFinding(); f != nil {
+		f.Cause, f.Remedy, f.Commands = rejected, "Run muster findings", nil
+	} else {
+		short.GetDeploy().Details = rejected
+	}
 	m.notifications = []*clusterpb.Notification{short}
 	return n.send(ctx, r, m)
 }
@@ -93,6 +97,8 @@ func nextMessage(r *clusterpb.Receiver, batch int, withinRate bool, now time.Tim
 	switch status, queue, interval := r.GetStatus(), r.GetQueue(), receiver.Heartbeat(r.GetSpec(), r.GetUrl()); {
 	case now.Before(status.GetRetryAt().AsTime()):
 		return message{}, false
+	case len(queue) > 0 && queue[0].GetDeploy() != nil: // a deploy is queued only at the front
+		return message{kind: kindDeploy, notifications: queue[:1]}, true
 	case len(queue) > 0 && withinRate:
 		return message{kind: kindFindings, notifications: queue[:min(len(queue), batch)]}, true
 	default:

@@ -79,6 +79,7 @@ type jsonMessage struct {
 	Title     string        `json:"title"`
 	Open      int           `json:"open_findings"`
 	Findings  []jsonFinding `json:"findings"`
+	Deploy    *jsonDeploy   `json:"deploy,omitempty"`
 }
 
 type jsonFinding struct {
@@ -100,7 +101,30 @@ type jsonSubject struct {
 	Name string `json:"name"`
 }
 
+type jsonDeploy struct {
+	Status    string      `json:"status"`
+	Action    string      `json:"action"`
+	Subject   jsonSubject `json:"subject"`
+	Revision  uint64      `json:"revision"`
+	Author    string      `json:"author,omitempty"`
+	Details   string      `json:"details"`
+	StartedAt time.Time   `json:"started_at"`
+}
+
+func toJSONDeploy(d *clusterpb.DeployResult) *jsonDeploy {
+	kind, name := subjectOf(d)
+	return &jsonDeploy{
+		Status: statusOf(d), Action: d.GetAction(), Subject: jsonSubject{Kind: kind, ID: d.GetId(), Name: name},
+		Revision: d.GetRevision(), Author: d.GetAuthor(), Details: d.GetDetails(), StartedAt: d.GetStartedAt().AsTime(),
+	}
+}
+
 func toJSON(m message) jsonMessage {
+	out := jsonMessage{Type: m.kind, ClusterID: m.clusterID, Title: m.title(), Open: m.open, Findings: []jsonFinding{}}
+	if m.kind == kindDeploy {
+		out.Deploy = toJSONDeploy(m.notifications[0].GetDeploy())
+		return out
+	}
 	findings := make([]jsonFinding, len(m.notifications))
 	for i, n := range m.notifications {
 		f, s := n.GetFinding(), n.GetFinding().GetSubject()
@@ -113,5 +137,6 @@ func toJSON(m message) jsonMessage {
 			findings[i].Status, findings[i].EndedAt = "ended", end.AsTime()
 		}
 	}
-	return jsonMessage{Type: m.kind, ClusterID: m.clusterID, Title: m.title(), Open: m.open, Findings: findings}
+	out.Findings = findings
+	return out
 }

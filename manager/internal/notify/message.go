@@ -13,12 +13,16 @@ import (
 // The kinds of messages, as the JSON format names them.
 const (
 	kindFindings  = "findings"
+	kindDeploy    = "deploy"
 	kindHeartbeat = "heartbeat"
 	kindTest      = "test"
 )
 
 // maxBody keeps a text below 4,096 bytes, from which ntfy turns it into an attachment.
 const maxBody = 3800
+
+// maxMailBody has room for the details of a whole batch.
+const maxMailBody = 100 << 10
 
 // message is the content of one request.
 type message struct {
@@ -35,6 +39,8 @@ func (m message) title() string {
 		return "Test notification"
 	case m.kind == kindHeartbeat:
 		return "Heartbeat"
+	case m.kind == kindDeploy:
+		return deployHeadline(m.notifications[0].GetDeploy())
 	case len(m.notifications) == 1:
 		return headline(m.notifications[0])
 	}
@@ -51,6 +57,9 @@ func (m message) title() string {
 func (m message) body(limit int) string {
 	const seeFindings = "For details, run: muster findings\n"
 	footer := fmt.Sprintf("Open findings in muster cluster %.12s: %d", m.clusterID, m.open)
+	if m.kind == kindDeploy {
+		return deployDetails(m.notifications[0].GetDeploy()) + footer
+	}
 	if len(m.notifications) == 1 {
 		if all := details(m.notifications[0]); len(all) <= limit {
 			return all + footer
@@ -90,4 +99,32 @@ func details(n *clusterpb.Notification) string {
 	}
 	remedy := strings.Join(append([]string{f.GetRemedy()}, f.GetCommands()...), "\n")
 	return fmt.Sprintf("Cause: %s\nRemedy: %s\nSince: %s UTC\n", f.GetCause(), remedy, start.Format(time.DateTime))
+}
+
+// deployHeadline returns a line such as "COMPLETED stack shop: deploy by alice".
+func deployHeadline(d *clusterpb.DeployResult) string {
+	kind, name := subjectOf(d)
+	line := fmt.Sprintf("%s %s %s: %s", strings.ToUpper(statusOf(d)), kind, name, d.GetAction())
+	if d.GetAuthor() != "" {
+		line += " by " + d.GetAuthor()
+	}
+	return line
+}
+
+func deployDetails(d *clusterpb.DeployResult) string {
+	return fmt.Sprintf("%s\nRevision: %d\nStarted: %s UTC\n", d.GetDetails(), d.GetRevision(), d.GetStartedAt().AsTime().Format(time.DateTime))
+}
+
+func subjectOf(d *clusterpb.DeployResult) (kind, name string) {
+	if d.GetService() != "" {
+		return "service", d.GetService()
+	}
+	return "stack", d.GetId()
+}
+
+func statusOf(d *clusterpb.DeployResult) string {
+	if d.GetFailed() {
+		return "failed"
+	}
+	return "completed"
 }

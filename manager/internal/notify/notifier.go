@@ -1,8 +1,9 @@
-// Package notify sends the start and the end of each finding to HTTP receivers. See DESIGN.md.
+// Package notify sends the start and the end of each finding, and the results of deploys, to receivers. See DESIGN.md.
 package notify
 
 import (
 	"context"
+	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"net"
@@ -35,6 +36,8 @@ type Notifier struct {
 	controlpb.UnimplementedReceiverServiceServer
 	cfg       Config
 	transport http.RoundTripper
+	// roots verify mail servers. If it is nil, the host's root certificates do.
+	roots *x509.CertPool
 }
 
 // New returns a Notifier.
@@ -78,6 +81,9 @@ func (n *Notifier) enqueue(ctx context.Context, receivers []*clusterpb.Receiver,
 	d.observe(found, current.Unknown, now)
 	for _, r := range receivers {
 		name, list := r.GetSpec().GetName(), plan(r, d, current.Unknown, now)
+		if isIdle := len(list)+len(r.GetQueue()) == 0; isIdle {
+			list = planDeploy(r, n.cfg.Store.State())
+		}
 		if len(list) == 0 {
 			continue
 		}

@@ -18,24 +18,40 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-const sendTimeout = 10 * time.Second
+const (
+	sendTimeout = 10 * time.Second
+	// mailTimeout is longer, because SMTP takes many round trips, and servers delay their greeting to deter spam.
+	mailTimeout = 20 * time.Second
+)
 
-// send posts one message. Its error contains neither the URL nor text from the response, which may repeat the URL.
+// send sends one message. Its error contains neither the URL nor text from the response, which may repeat the URL.
 func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (retryAfter time.Duration, _ error) {
 	m.clusterID, m.open = n.cfg.Store.State().Cluster().GetId(), len(r.GetOpen())
 	format := receiver.Format(r.GetSpec(), r.GetUrl())
+	if format == clusterpb.ReceiverSpec_FORMAT_EMAIL {
+		ctx, cancel := context.WithTimeout(ctx, mailTimeout)
+		defer cancel()
+		return 0, n.sendMail(ctx, r.GetUrl(), m)
+	}
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	if format == clusterpb.ReceiverSpec_FORMAT_TELEGRAM {
+		return n.sendTelegram(ctx, r.GetUrl(), m)
+	}
+	return n.post(ctx, r, format, m)
+}
+
+func (n *Notifier) post(ctx context.Context, r *clusterpb.Receiver, format clusterpb.ReceiverSpec_Format, m message) (retryAfter time.Duration, _ error) {
 	header, body, err := encode(m, format)
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
-	defer cancel()
 	if m.kind == kindHeartbeat && n.isQuotaLow(ctx, r) {
 		return 0, errQuota
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, r.GetUrl(), bytes.NewReader(body))
 	if err != nil {
-		return 0, redact(err)
+		return 0, redact(err, "HTTP")
 	}
 	if format == clusterpb.ReceiverSpec_FORMAT_DISCORD { // the same webhook's Slack-compatible URL takes another payload
 		request.URL.Path = strings.TrimSuffix(request.URL.Path, "/slack")
@@ -43,7 +59,7 @@ func (n *Notifier) send(ctx context.Context, r *clusterpb.Receiver, m message) (
 	request.Header = header
 	response, err := n.do(request)
 	if err != nil {
-		return 0, redact(err)
+		return 0, redact(err, "HTTP")
 	}
 	defer response.Body.Close()
 	if response.StatusCode/100 == 2 {
@@ -70,7 +86,7 @@ func (e statusError) Error() string {
 }
 
 // redact replaces a request's error with a fixed text. Even the host name can be the secret part of a URL.
-func redact(err error) error {
+func redact(err error, protocol string) error {
 	var errno syscall.Errno
 	switch {
 	case errors.As(err, new(*net.DNSError)):
@@ -84,5 +100,5 @@ func redact(err error) error {
 	case errors.As(err, &errno):
 		return errno
 	}
-	return errors.New("the connection failed without a valid HTTP response")
+	return fmt.Errorf("the connection failed without a valid %s response", protocol)
 }

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/finding/receiver"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/raftstore/state"
 	"github.com/muster/muster/raftstore/storetest"
@@ -100,6 +101,9 @@ func FuzzTextStaysText(f *testing.F) {
 			}
 			if content := toDiscord(m).Content; len(content) > 2000 || strings.Count(content, "```") != 2 {
 				t.Errorf("Discord gets %s", content)
+			}
+			if telegram := toTelegram(m, receiver.Telegram{}); telegram.Entities[0].Length > 4096 || !utf8.ValidString(telegram.Text) {
+				t.Errorf("Telegram gets %s", telegram.Text)
 			}
 		}
 	})

@@ -24,9 +24,17 @@ func (n *Notifier) CreateReceiver(ctx context.Context, r *controlpb.CreateReceiv
 		if r.GetSpec().GetErrorsOnly() {
 			err = cmp.Or(err, feature.ReceiverOptions.Require(st.Cluster(), "a receiver of errors only"))
 		}
+		if needsFormat7(r) {
+			err = cmp.Or(err, feature.MoreReceivers.Require(st.Cluster(), "a receiver of mail, Telegram messages or deploys"))
+		}
 		return state.CreateReceiver(r.GetSpec(), r.GetUrl()), err
 	}}.Do(ctx, n.cfg.Store)
 	return &controlpb.CreateReceiverResponse{}, err
+}
+
+func needsFormat7(r *controlpb.CreateReceiverRequest) bool {
+	format := receiver.Format(r.GetSpec(), r.GetUrl())
+	return r.GetSpec().GetDeploys() || format == clusterpb.ReceiverSpec_FORMAT_EMAIL || format == clusterpb.ReceiverSpec_FORMAT_TELEGRAM
 }
 
 // RemoveReceiver removes a receiver.

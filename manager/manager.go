@@ -160,7 +160,7 @@ func New(cfg Config) (*Manager, error) {
 	m.proxies = routetraffic.NewNodes(cfg.Node)
 	m.findings.Proxies = m.proxies
 	m.findings.Own = cfg.NodeFindings
-	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Log: cfg.Log.With("part", "notify")})
+	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Node: cfg.Node, Log: cfg.Log.With("part", "notify")})
 	m.restores = restore.New(restore.Config{Store: cfg.Store, Grantors: m.grantors(), Node: cfg.Node, Log: cfg.Log.With("part", "restores")})
 	m.backupTests = testrun.New(testrun.Config{
 		Store: cfg.Store, NewestCapture: m.restores.NewestCapture, Node: cfg.Node, Log: cfg.Log.With("part", "backup tests"),

@@ -105,6 +105,9 @@ func show(w io.Writer, resp *whypb.WhyResponse) {
 	}
 	section(w, "Evidence", "", chain)
 	section(w, "Last lines", "  ", resp.GetLastLines())
+	if !slices.Equal(resp.GetFirstCrashLines(), resp.GetLastLines()) {
+		section(w, "Last lines of the first crash", "  ", resp.GetFirstCrashLines())
+	}
 	section(w, "Other problems", "  ", resp.GetAlso())
 	section(w, "What to do", "  ", resp.GetRemedies())
 }
@@ -124,6 +127,7 @@ type diagnosis struct {
 	Verdict, Cause, Summary   string
 	Chain                     []step
 	LastLines, Also, Remedies []string
+	FirstCrashLines           []string `json:",omitempty"`
 }
 
 type step struct {
@@ -134,9 +138,10 @@ type step struct {
 func diagnosisOf(resp *whypb.WhyResponse) diagnosis {
 	a := diagnosis{
 		Verdict: enumName(resp.GetVerdict()), Cause: enumName(resp.GetCause()), Summary: resp.GetSummary(), Chain: []step{},
-		LastLines: append([]string{}, resp.GetLastLines()...),
-		Also:      append([]string{}, resp.GetAlso()...),
-		Remedies:  append([]string{}, resp.GetRemedies()...),
+		LastLines:       append([]string{}, resp.GetLastLines()...),
+		FirstCrashLines: resp.GetFirstCrashLines(),
+		Also:            append([]string{}, resp.GetAlso()...),
+		Remedies:        append([]string{}, resp.GetRemedies()...),
 	}
 	for _, s := range resp.GetChain() {
 		a.Chain = append(a.Chain, step{s.GetStage(), s.GetText(), s.GetFault()})

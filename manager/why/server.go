@@ -72,9 +72,13 @@ func (m *Manager) Why(ctx context.Context, r *whypb.WhyRequest) (*whypb.WhyRespo
 			e.Listed = list.GetFindings()
 		})
 	}
+	var crash firstCrash
+	measuring.Go(func() { crash = m.readFirstCrash(ctx, st, r) })
 	e.Reports = m.queryAll(ctx, st, questions)
 	measuring.Wait()
-	return c.Answer(e), ctx.Err()
+	resp := c.Answer(e)
+	crash.addTo(resp, st)
+	return resp, ctx.Err()
 }
 
 // Survey examines all raft voters, and all nodes whose actual or desired role is manager.

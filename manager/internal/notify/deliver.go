@@ -48,6 +48,7 @@ func (n *Notifier) deliver(ctx context.Context, name string, version uint64) {
 		if !due || isBackingOff {
 			continue
 		}
+		m.notifications = n.withFirstCrashes(ctx, m.notifications)
 		retryAfter, err := n.sendOrAbridge(ctx, r, m)
 		switch {
 		case ctx.Err() != nil:

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/findings"
+	"github.com/muster/muster/manager/internal/firstcrash"
 	"github.com/muster/muster/manager/internal/job"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -28,7 +29,9 @@ type Config struct {
 	Store *raftstore.Store
 	// Connect opens a connection to HOST:PORT of a receiver or its proxy.
 	Connect func(ctx context.Context, addr string) (net.Conn, error)
-	Log     *slog.Logger
+	// Node reaches the logs that a message quotes.
+	Node firstcrash.Dialer
+	Log  *slog.Logger
 }
 
 // Notifier delivers notifications and serves the ReceiverService, both on the leader.

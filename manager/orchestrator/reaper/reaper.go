@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/dispatch/clustersize"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/manager/control"
+	"github.com/muster/muster/manager/internal/firstcrash"
 	"github.com/muster/muster/manager/internal/slotcache"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -149,8 +150,12 @@ func (r reaper) observe(t *clusterpb.Task, to clusterpb.TaskState, err string) *
 // pruneHistory deletes a slot's exited tasks in excess of the history limit. In a job the limit applies to each run,
 // and tasks are deleted with their run.
 func (r reaper) pruneHistory(s slot.Slot, status *clusterpb.JobStatus) (changes []*raftpb.Change) {
-	seen := make(map[uint64]int) // by run
+	evidence := r.evidenceIn(s)
+	seen := map[uint64]int{0: len(evidence)} // by run
 	for _, t := range s.Tasks {
+		if slices.Contains(evidence, t) {
+			continue
+		}
 		seen[t.GetRun()]++
 		keep := r.limit < 0 || seen[t.GetRun()] <= r.limit
 		if status != nil {
@@ -162,4 +167,15 @@ func (r reaper) pruneHistory(s slot.Slot, status *clusterpb.JobStatus) (changes 
 		}
 	}
 	return changes
+}
+
+// evidenceIn returns the first crash of a slot's crash loop and the task before it, as far as the history has room for them
+// beside the newest task and the latest crash.
+func (r reaper) evidenceIn(s slot.Slot) []*clusterpb.Task {
+	const newest = 2
+	first := firstcrash.Index(s)
+	if first < 0 || r.limit <= newest {
+		return nil
+	}
+	return s.Tasks[first:min(first+2, first+r.limit-newest, len(s.Tasks))]
 }

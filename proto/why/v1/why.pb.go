@@ -701,9 +701,11 @@ type WhyResponse struct {
 	// remedies are the suggested fixes for the cause.
 	Remedies []string `protobuf:"bytes,6,rep,name=remedies,proto3" json:"remedies,omitempty"`
 	// also contains the summaries of at most 5 additional causes.
-	Also          []string `protobuf:"bytes,7,rep,name=also,proto3" json:"also,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Also []string `protobuf:"bytes,7,rep,name=also,proto3" json:"also,omitempty"`
+	// first_crash_lines are like last_lines, for the first crash of a crash loop.
+	FirstCrashLines []string `protobuf:"bytes,8,rep,name=first_crash_lines,json=firstCrashLines,proto3" json:"first_crash_lines,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *WhyResponse) Reset() {
@@ -785,6 +787,13 @@ func (x *WhyResponse) GetAlso() []string {
 	return nil
 }
 
+func (x *WhyResponse) GetFirstCrashLines() []string {
+	if x != nil {
+		return x.FirstCrashLines
+	}
+	return nil
+}
+
 // Step is one piece of evidence.
 type Step struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -856,7 +865,7 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"WhyRequest\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\f.why.v1.KindB\x04\xe0\xf3\x18\x01R\x04kind\x12\x18\n" +
-	"\x04name\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\xea\x01\n" +
+	"\x04name\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04name\"\x96\x02\n" +
 	"\vWhyResponse\x12)\n" +
 	"\averdict\x18\x01 \x01(\x0e2\x0f.why.v1.VerdictR\averdict\x12#\n" +
 	"\x05cause\x18\x02 \x01(\x0e2\r.why.v1.CauseR\x05cause\x12\x18\n" +
@@ -865,7 +874,8 @@ const file_why_v1_why_proto_rawDesc = "" +
 	"\n" +
 	"last_lines\x18\x05 \x03(\tR\tlastLines\x12\x1a\n" +
 	"\bremedies\x18\x06 \x03(\tR\bremedies\x12\x12\n" +
-	"\x04also\x18\a \x03(\tR\x04also\"F\n" +
+	"\x04also\x18\a \x03(\tR\x04also\x12*\n" +
+	"\x11first_crash_lines\x18\b \x03(\tR\x0ffirstCrashLines\"F\n" +
 	"\x04Step\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\tR\x05stage\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +

@@ -1,0 +1,45 @@
+package findings
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/worker/executor"
+	"github.com/muster/muster/worker/executor/executortest"
+)
+
+// A task's log names its node, and only the first crash is on w1.
+func TestCrashLoopKeepsItsFirstCrash(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
+		hook := scenario.ServeWebhook(c, "i1")
+		defer hook.Close()
+		c.Nodes["w1"].Runtime.Script("db", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
+		c.Nodes["w2"].Runtime.Script("db", executortest.Behaviour{ExitAfter: 100 * time.Millisecond, Exit: executor.Exit{Code: 1}})
+		o.Run(m1, "notify add pager --errors-only --url "+hook.URL, 0, "")
+		o.Run(m1, "node update --availability pause w2", 0, "")
+		o.Run(m1, "service create -q --name db -p 5432:5432 --constraint node.role==worker --restart-delay 1s db", 0, "")
+		o.Run(m1, "node update --availability active w2", 0, "")
+		o.Run(m1, "node update --availability pause w1", 0, "")
+		time.Sleep(20 * time.Minute)
+
+		o.RunWithInput("m1", "", "service ps db --format {{.Node}}", 0, `\A(w2\n){4}w1\n`)
+		o.RunWithInput("m1", "", "service logs db", 0, "hello from w1")
+		for _, why := range []string{"service why db", "task why db.1"} {
+			o.RunWithInput("m1", "", why, command.ExitBroken,
+				`(?s)first crash was task \w+ on w1, .* ago: exit status 2\n.*Last lines:\n  hello from w2\n\nLast lines of the first crash:\n  hello from w1\n`)
+		}
+		o.ExpectSent(hook, "the first crash logged: hello from w1", 1)
+
+		// The evidence ages like any task once the loop is over.
+		c.Nodes["w2"].Runtime.Script("db", executortest.Behaviour{})
+		for range 5 {
+			o.Run(m1, "service update -q --force db", 0, "")
+		}
+		o.RunWithInput("m1", "", "service ps db --format {{.Node}}", 0, `\A(w2\n){5}\z`)
+	})
+}

@@ -1,0 +1,61 @@
+package firstcrash
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"github.com/muster/muster/manager/orchestrator/slot"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+func taskOf(word string) *clusterpb.Task {
+	start := time.Unix(1e9, 0)
+	end := timestamppb.New(start.Add(time.Minute))
+	if word == "crashed-late" {
+		end = timestamppb.New(start.Add(time.Hour))
+	}
+	process := &clusterpb.ContainerStatus{StartedAt: timestamppb.New(start), FinishedAt: end}
+	t := &clusterpb.Task{
+		Desired: lifecycle.Running, RunningAt: process.GetStartedAt(), SpecVersion: 2,
+		Status: &clusterpb.TaskStatus{State: lifecycle.Failed, At: end, Containers: []*clusterpb.ContainerStatus{process}},
+	}
+	switch word {
+	case "running":
+		t.Status.State = lifecycle.Running
+	case "stopped":
+		t.Status.State = lifecycle.Shutdown
+	case "completed":
+		t.Status.State = lifecycle.Complete
+	case "unstarted":
+		t.Status.Containers = nil
+	case "crashed-older":
+		t.SpecVersion = 1
+	}
+	return t
+}
+
+func TestIndex(t *testing.T) {
+	for newestFirst, want := range map[string]int{
+		"running":                 -1,
+		"running crashed stopped": -1,
+		"crashed crashed":         1,
+		"running crashed crashed crashed stopped":      3,
+		"running crashed crashed-late crashed crashed": 2,
+		"running crashed crashed crashed-older":        2,
+		"running stopped crashed crashed":              -1,
+		"running completed completed completed":        -1,
+		"running unstarted unstarted unstarted":        -1,
+	} {
+		var s slot.Slot
+		for word := range strings.FieldsSeq(newestFirst) {
+			s.Tasks = append(s.Tasks, taskOf(word))
+		}
+		if got := Index(s); got != want {
+			t.Errorf("%s: got %d, want %d", newestFirst, got, want)
+		}
+	}
+}

@@ -1,0 +1,64 @@
+package firstcrash
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	whypb "github.com/muster/muster/proto/why/v1"
+	"github.com/muster/muster/raftstore/state"
+)
+
+const (
+	// Timeout is how long a diagnosis or a notification may wait for a log.
+	Timeout = 2 * time.Second
+	maxLine = 300
+)
+
+// Explains reports whether the first crash may explain a cause.
+func Explains(cause whypb.Cause) bool {
+	return slices.Contains([]whypb.Cause{
+		whypb.Cause_CAUSE_CRASH_LOOP, whypb.Cause_CAUSE_EXITS_AT_ONCE, whypb.Cause_CAUSE_EXITED, whypb.Cause_CAUSE_OUT_OF_MEMORY, whypb.Cause_CAUSE_UNHEALTHY,
+	}, cause)
+}
+
+// OfFinding is like [Of], for the subject of a finding that the first crash may explain.
+func OfFinding(st *state.State, f *clusterpb.Finding) *clusterpb.Task {
+	if !Explains(finding.CauseOf(f.GetCode())) {
+		return nil
+	}
+	return Of(st, f.GetSubject().GetId(), 0)
+}
+
+// Dialer prepares a connection to the control port of a node.
+type Dialer func(nodeID, addr string) (*grpc.ClientConn, error)
+
+// LastLines returns at most limit lines from the end of a crashed task's log. It returns nil if the task's node does not
+// respond before ctx is done.
+func (dial Dialer) LastLines(ctx context.Context, st *state.State, t *clusterpb.Task, limit int) (lines []string) {
+	n, _ := st.Node(t.GetNodeId())
+	if !lifecycle.Connected(n) {
+		return nil
+	}
+	conn, err := dial(n.GetId(), n.GetDescription().GetControlAddr())
+	if err != nil {
+		return nil
+	}
+	defer conn.Close()
+	hasFailed := func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" }
+	container := pod.At(t.GetSpec(), max(0, slices.IndexFunc(t.GetStatus().GetContainers(), hasFailed)))
+	// The log is only additional evidence.
+	report, _ := whypb.NewExamineServiceClient(conn).Examine(ctx, &whypb.ExamineRequest{ContainerId: pod.ContainerID(t.GetId(), container.GetName())})
+	all := report.GetLastLines()
+	for _, line := range all[max(0, len(all)-limit):] {
+		lines = append(lines, text.Clean(text.Printable(line), maxLine))
+	}
+	return lines
+}

@@ -25,6 +25,7 @@ var unshiftedTimes = []string{
 	"backup_set.series.accepted_at", "backup_set.series.drop.before.at", "backup_set.series.drop.after.at",
 	"backup_set.series.test.passed.captured_at", "backup_set.series.test.failed.captured_at",
 	"backup_set.series.test.blocked.captured_at", "backup_set.series.test.running.captured_at",
+	"backup_set.series.test.other_failures.captured_at", "backup_set.series.test.dismissed_at",
 	"backup_set.series.retention.current.until", "cluster.backup_retention.current.until", // never set
 	"balancer.created_at",
 	"silence.created_at",                                                                        // identifies a version of the silence

@@ -12,6 +12,10 @@ import (
 	"github.com/muster/muster/proto/rollout"
 )
 
+// slowGuard is how long a guard may hold a rollout without a line. Its reason names the override, which the user may need
+// before a short timeout ends the wait.
+const slowGuard = 5 * time.Second
+
 // stepDrawer is the drawer for one of several services, for logs and pipes. The service's outcome has a line of its own, so a
 // prompt and healthy rollout prints nothing. It shows each problem once, and each kind of wait that has lasted slowStep.
 type stepDrawer struct {
@@ -52,10 +56,14 @@ func (d *stepDrawer) drawSlot(s converge.Slot) {
 		d.slots[key] = slotStep{id: id, since: time.Now()}
 	}
 	isWaiting := !isFinished(s) && s.Reason != converge.WaitsForTurn
+	limit := slowStep
+	if isHeldByGuard := s.Done && s.Reason != ""; isHeldByGuard {
+		limit = slowGuard
+	}
 	switch problem := problemOf(s); {
 	case problem != "":
 		d.printOnce(problem, d.slot(s))
-	case isWaiting && time.Since(d.slots[key].since) >= slowStep:
+	case isWaiting && time.Since(d.slots[key].since) >= limit:
 		d.printOnce(waitOf(s), d.slot(s))
 	}
 }

@@ -120,6 +120,12 @@ var optional = map[string]string{
 	"StartRestoreRequest.backup":            "the newest",
 	"StartRestoreRequest.new_name":          "the volume itself",
 	"StartRestoreRequest.node":              "the volume's node, or a suitable one",
+	"StartRestoreRequest.targets":           "the volumes themselves",
+	"StartRestoreRequest.target_stack":      "a copy belongs to no stack",
+	"StartRestoreRequest.before":            "any time",
+	"StartRestoreRequest.foreign":           "this cluster's backups",
+	"RestoreStackRequest.foreign":           "this cluster's backups",
+	"ListRepositoryRequest.definition_of":   "no backup has its definition",
 	"SetAutoscaleRequest.policy":            "autoscaling is switched off",
 
 	"GetRouteStatsRequest.window":   "5 minutes",

@@ -124,7 +124,9 @@ func (t *transfer) printUndo(restored []*controlpb.RestoreView, commands []strin
 // awaitStack waits for the services that a deploy has created or changed. Their dependencies include the jobs that matter.
 func (t *transfer) awaitStack(ctx context.Context, plan *controlpb.StackPlan) error {
 	for _, warning := range plan.GetWarnings() {
-		t.env.Warn(command.Printable(warning))
+		if !slices.Contains(plan.GetToConfirm(), warning) { // those assume that the data predates the deploy, as for a changed password
+			t.env.Warn(command.Printable(warning))
+		}
 	}
 	resp, err := t.stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: t.into})
 	if err != nil {

@@ -101,7 +101,8 @@ func (n *Node) startMember(ctx context.Context, s address.Settings, credentials 
 	if err != nil {
 		return nil, s.ExplainListen(err)
 	}
-	m.listener = listen.New(apiOverHTTPS{m}.extend(port), controlPort{m}.tlsSettings().TLS(), m.log.With("part", "port"))
+	port = apiOverHTTPS{m}.extend(port) //nolint:contextcheck // the listener runs until it is closed, and ctx applies only to startup
+	m.listener = listen.New(port, controlPort{m}.tlsSettings().TLS(), m.log.With("part", "port"))
 	m.listener.IsNode = controlPort{m}.isNode
 	run, err := m.assemble(ctx)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// Path, on the proxy's control socket, waits for a client. The proxy then writes the client's address and a newline
+	// Path waits for a client, on the proxy's control socket. The proxy then writes the client's address and a newline
 	// in place of a response, and relays the client's connection.
 	Path = "/api-connection"
 	// Port is the proxy's HTTPS port.

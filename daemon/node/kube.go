@@ -63,6 +63,9 @@ func (f documentFeed) FollowDocuments(_ *kubepb.FollowDocumentsRequest, out grpc
 func (m controlPort) peer(ctx context.Context) (call.Principal, error) {
 	p, err := m.holder.Peer(ctx)
 	method, _ := grpc.Method(ctx)
+	if isRelayedJoin(ctx, method) {
+		return p, errdefs.ErrPermissionDenied.WithMessage("nodes must join at the control port, not at the HTTPS port")
+	}
 	if err != nil || p.Kind != call.Person || !strings.HasPrefix(method, "/kube.v1.") {
 		return p, err
 	}

@@ -4,7 +4,10 @@ import (
 	"context"
 	"net"
 
+	"google.golang.org/grpc/peer"
+
 	"github.com/muster/muster/internal/route/apitunnel"
+	capb "github.com/muster/muster/proto/ca/v1"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -41,4 +44,11 @@ func (m apiOverHTTPS) AwaitOn(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// isRelayedJoin reports whether a call requests a node's certificate through the HTTPS port. A leaked join token must be
+// useless outside the firewall, because a manager's certificate can impersonate the cluster to its users.
+func isRelayedJoin(ctx context.Context, method string) bool {
+	p, ok := peer.FromContext(ctx)
+	return ok && apitunnel.IsRelayed(p.LocalAddr) && method == capb.CAService_IssueNodeCertificate_FullMethodName
 }

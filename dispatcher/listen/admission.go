@@ -22,13 +22,16 @@ const (
 type admission struct {
 	nodes, others *quota.Quota
 	unproven      *quota.Failures
+	// anonymous limits the connections that have completed the handshake without a valid credential.
+	anonymous *quota.Quota
 }
 
 func newAdmission() admission {
 	return admission{
-		nodes:    quota.New(maxHandshakes, maxHandshakesPerAddr),
-		others:   quota.New(maxHandshakes, maxHandshakesPerAddr),
-		unproven: quota.NewFailures(maxUnproven, unprovenPeriod),
+		nodes:     quota.New(maxHandshakes, maxHandshakesPerAddr),
+		others:    quota.New(maxHandshakes, maxHandshakesPerAddr),
+		unproven:  quota.NewFailures(maxUnproven, unprovenPeriod),
+		anonymous: quota.New(maxAnonymous, maxAnonymousPerAddr),
 	}
 }
 

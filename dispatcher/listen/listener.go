@@ -56,9 +56,9 @@ type Listener struct {
 	unauthenticated *protocolListener
 	users           *users // nil if users are not served
 
-	admission admission
-	anonymous *quota.Quota
-	open      *openConns
+	// The HTTPS port has its own quotas. It is open to the internet, and its clients must not keep nodes from joining.
+	direct, relayed admission
+	open            *openConns
 	// rejectionLog rate-limits the logging of rejections per address, because any client can cause rejections.
 	rejectionLog repeat.Filter
 }
@@ -68,10 +68,16 @@ type Listener struct {
 func New(inner net.Listener, config *tls.Config, log *slog.Logger) *Listener {
 	return &Listener{
 		inner: inner, config: config, log: log, byALPN: make(map[string]*protocolListener),
-		admission: newAdmission(),
-		anonymous: quota.New(maxAnonymous, maxAnonymousPerAddr),
-		open:      newOpenConns(),
+		direct: newAdmission(), relayed: newAdmission(), open: newOpenConns(),
 	}
+}
+
+// admissionOf returns the quotas of the port at which a connection has arrived.
+func (l *Listener) admissionOf(conn net.Conn) admission {
+	if apitunnel.IsRelayed(conn.LocalAddr()) {
+		return l.relayed
+	}
+	return l.direct
 }
 
 // For returns the listener for one protocol. Its connections are of type *tls.Conn and have completed
@@ -141,7 +147,7 @@ func (l *Listener) Run(ctx context.Context) error {
 			continue
 		}
 		source := quota.Source(conn)
-		release, err := l.admission.admit(source, l.IsNode != nil && l.IsNode(source))
+		release, err := l.admissionOf(conn).admit(source, l.IsNode != nil && l.IsNode(source))
 		if err != nil {
 			// Reject this connection, so that stalled handshakes cannot block all peers.
 			l.logRejection(ctx, slog.LevelWarn, conn, err)
@@ -161,7 +167,7 @@ func (l *Listener) serve(ctx context.Context, conn *trackedConn) {
 	if err == nil {
 		return
 	}
-	l.admission.unproven.Count(quota.Source(conn), time.Now())
+	l.admissionOf(conn).unproven.Count(quota.Source(conn), time.Now())
 	if ctx.Err() == nil {
 		l.logRejection(ctx, slog.LevelInfo, conn, err)
 	}
@@ -210,7 +216,7 @@ func (l *Listener) handOver(ctx context.Context, conn *trackedConn) error {
 func (l *Listener) listenerFor(ctx context.Context, state tls.ConnectionState, conn *trackedConn) (p *protocolListener, protocol string, err error) {
 	protocol = state.NegotiatedProtocol
 	credentialID, hasKey := mtls.UserKey(state)
-	if isNode := !hasKey && len(state.PeerCertificates) > 0; isNode && apitunnel.IsRelayed(conn.Conn) {
+	if isNode := !hasKey && len(state.PeerCertificates) > 0; isNode && apitunnel.IsRelayed(conn.LocalAddr()) {
 		return nil, protocol, errors.New("nodes must connect to the control port, not to the HTTPS port")
 	}
 	if hasKey && l.users != nil {
@@ -219,12 +225,12 @@ func (l *Listener) listenerFor(ctx context.Context, state tls.ConnectionState, c
 		}
 	}
 	if protocol == ProtocolGRPC && (hasKey || len(state.PeerCertificates) == 0) && l.unauthenticated != nil {
-		release, ok := l.anonymous.Take(quota.Source(conn))
+		release, ok := l.admissionOf(conn).anonymous.Take(quota.Source(conn))
 		if !ok {
 			return nil, protocol, errors.New("too many concurrent connections without a certificate")
 		}
 		conn.then(release)
-		l.admission.unproven.Count(quota.Source(conn), time.Now())
+		l.admissionOf(conn).unproven.Count(quota.Source(conn), time.Now())
 		return l.unauthenticated, protocol, nil
 	}
 	p, ok := l.byALPN[protocol]

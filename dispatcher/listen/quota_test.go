@@ -15,8 +15,26 @@ import (
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/dispatcher/mtls/mtlstest"
+	"github.com/muster/muster/internal/route/apitunnel"
 	"github.com/muster/muster/proto/call"
 )
+
+// proxied is the prefix of the addresses whose connections a proxyListener marks as relayed from the HTTPS port.
+const proxied = "127.0.1."
+
+type proxyListener struct{ net.Listener }
+
+func (l proxyListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil && strings.HasPrefix(conn.RemoteAddr().String(), proxied) {
+		conn = relayedConn{conn}
+	}
+	return conn, err
+}
+
+type relayedConn struct{ net.Conn }
+
+func (relayedConn) LocalAddr() net.Addr { return apitunnel.Addr{} }
 
 // startQuotaPort starts a control port that sends each client its class, "node" or "stranger"
 // (unauthenticated), and keeps the connection open.
@@ -30,7 +48,7 @@ func startQuotaPort(t *testing.T, ca *mtlstest.CA) (addr string) {
 		Credentials: mtlstest.Holding(ca.Issue("m1", mtlstest.Manager)).Current,
 		Protocols:   map[string]call.Callers{listen.ProtocolGRPC: call.Anyone},
 	}.TLS()
-	l := listen.New(inner, config, slog.New(slog.DiscardHandler))
+	l := listen.New(proxyListener{inner}, config, slog.New(slog.DiscardHandler))
 	for name, from := range map[string]net.Listener{"node": l.For(listen.ProtocolGRPC), "stranger": l.ForStrangers()} {
 		go func() {
 			for {
@@ -170,5 +188,26 @@ func TestHalfOpenHandshakes(t *testing.T) {
 	known := mtls.ClientTLS(mtlstest.Holding(ca.Issue("w1", mtlstest.Worker)).Current, mtls.AnyManager(), listen.ProtocolGRPC)
 	if _, served := dialFrom(t, "127.0.0.3", addr, known); served != "node" {
 		t.Errorf("a node from another address was served as %q", served)
+	}
+}
+
+// TestFloodOfTheHTTPSPort checks that visitors, whom the firewall keeps from the control port, cannot block a join.
+func TestFloodOfTheHTTPSPort(t *testing.T) {
+	addr := startQuotaPort(t, mtlstest.New(t, "c1"))
+	unknown := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{listen.ProtocolGRPC}}
+	for i := range 128 {
+		dialFrom(t, fmt.Sprint(proxied, 1+i%10), addr, unknown)
+	}
+	if _, served := dialFrom(t, proxied+"11", addr, unknown); served != "" {
+		t.Errorf("a visitor over the limit was served as %q", served)
+	}
+	if _, served := dialFrom(t, "127.0.0.2", addr, unknown); served != "stranger" {
+		t.Errorf("after idle connections, a joining node was served as %q", served)
+	}
+	for i := range 600 {
+		dialFrom(t, fmt.Sprint(proxied, 1+i%10), addr, nil)
+	}
+	if _, served := dialFrom(t, "127.0.0.2", addr, unknown); served != "stranger" {
+		t.Errorf("after half-open handshakes, a joining node was served as %q", served)
 	}
 }

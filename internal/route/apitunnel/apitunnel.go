@@ -146,8 +146,18 @@ func (c *relayedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 // RemoteAddr implements net.Conn.
 func (c *relayedConn) RemoteAddr() net.Addr { return c.client }
 
-// IsRelayed reports whether a connection has arrived through the proxy.
-func IsRelayed(conn net.Conn) bool {
-	_, ok := conn.(*relayedConn)
-	return ok
-}
+// LocalAddr implements net.Conn.
+func (*relayedConn) LocalAddr() net.Addr { return Addr{} }
+
+// Addr is the local address of every connection that has arrived through the proxy. Unlike a connection's type, it is
+// also visible through TLS and gRPC.
+type Addr struct{}
+
+// Network implements net.Addr.
+func (Addr) Network() string { return "tcp" }
+
+// String implements net.Addr.
+func (Addr) String() string { return ":" + Port }
+
+// IsRelayed reports whether the connection with this local address has arrived through the proxy.
+func IsRelayed(local net.Addr) bool { return local == Addr{} }

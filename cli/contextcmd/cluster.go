@@ -24,9 +24,19 @@ func (p clusterParts) fetch(ctx context.Context, conn grpc.ClientConnInterface, 
 		c.CA = string(roots.GetRootPem())
 	}
 	if p.hosts {
-		return tcpcontext.Fetch(ctx, conn, c, p.overHTTPS || tcpcontext.UsesHTTPS(*c))
+		return tcpcontext.Fetch(ctx, conn, c, p.overHTTPS || staysOnHTTPS(ctx, conn, *c))
 	}
 	return nil
+}
+
+// staysOnHTTPS reports whether a context keeps port 443. That port may also be a load balancer's, in front of the control
+// ports.
+func staysOnHTTPS(ctx context.Context, conn grpc.ClientConnInterface, c contexts.Context) bool {
+	if !tcpcontext.UsesHTTPS(c) {
+		return false
+	}
+	r, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	return err != nil || r.GetCluster().GetSpec().GetApiOverHttps()
 }
 
 // warnOfMissingProxy warns if nothing listens on the HTTPS port.

@@ -18,12 +18,12 @@ function is_general(rule) {
 }
 
 # Returns the position of the first rule that rejects the remaining traffic of a chain, or 0. Oracle's images end with
-# such a rule, and users often append more rules after it.
-function closing(chain, depth,    i, rule, to) {
+# such a rule, and users often append more rules after it. A rule for some devices counts unless all_devices is set.
+function closing(chain, depth, all_devices,    i, rule, to) {
   for (i = 1; i <= count[chain] && depth < 16; i++) {
     rule = rules[chain, i]
     to = target(rule)
-    if (chain == "INPUT") sub(/ -i [^ ]+/, "", rule)
+    if (chain == "INPUT" && !all_devices) sub(/( !)? -i [^ ]+/, "", rule)
     if (to == "RETURN" && depth > 0) return 0 # the chain is a rate limit or a list of exceptions
     if (is_general(rule) && (to == "DROP" || to == "REJECT" || closing(to, depth + 1))) return i
   }
@@ -34,7 +34,7 @@ function closing(chain, depth,    i, rule, to) {
 function is_closed(chain) { return closing(chain, 0) || policy[chain] == "DROP" && !(chain == "FORWARD" && "DOCKER-USER" in policy) }
 
 function restricts(chain, port, depth,    i, last, rule, to, names_port) {
-  last = closing(chain, depth)
+  last = closing(chain, depth, 1)
   for (i = 1; i <= (last ? last : count[chain]) && depth < 16; i++) {
     rule = rules[chain, i]
     to = target(rule)

@@ -113,6 +113,8 @@ func TestIptablesRulesOfTheAdministratorTakePrecedence(t *testing.T) {
 		"a reset for TCP":        {"-A INPUT -p tcp -j REJECT --reject-with tcp-reset\n" + rejectInput, "", "-A INPUT -p tcp -j REJECT", ""},
 		"a policy":               {"-P INPUT DROP\n-A INPUT -m state --state INVALID -j DROP\n", "INVALID -j DROP\n", "", ""},
 		"a CDN":                  {"-A INPUT -s 192.0.2.0/24 -p tcp -m multiport --dports 443,8080 -j ACCEPT\n" + rejectInput, "", rejectInput, "443"},
+		"a CDN after a device":   {"-A INPUT -i eth1 -j DROP\n-A INPUT -s 192.0.2.0/24 -p tcp --dport 443 -j ACCEPT\n" + rejectInput, "", "", "443"},
+		"all but one device":     {"-A INPUT ! -i lo -j DROP\n", "", "-A INPUT ! -i lo -j DROP\n", ""},
 	} {
 		h := newIptablesHost(t, tt.end)
 		for _, got := range []string{h.run("boot;" + openAll() + "list"), h.run("boot; list")} {

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/mod/semver"
+
 	"github.com/muster/muster/cli/internal/bytecount"
 	"github.com/muster/muster/cli/internal/provision/release"
 	"github.com/muster/muster/convert/human"
@@ -64,8 +66,11 @@ func (p *provisioner) planInstall(ctx context.Context, h *host, version string) 
 	case p.release == nil:
 		return fmt.Errorf("muster must be installed, but %w: %s", p.noRelease, buildRemedy)
 	case p.release.Version != version && p.From == "":
-		return fmt.Errorf(`the cluster runs version %s, but %s has %s: run "muster swarm upgrade --install" first, `+
-			"build the cluster's version, or specify the cluster's release with --from", version, p.release.Source, p.release.Version)
+		remedy := "build that version"
+		if semver.Compare("v"+p.release.Version, "v"+version) > 0 {
+			remedy = `run "muster swarm upgrade --install" first`
+		}
+		return fmt.Errorf("the cluster runs version %s, but %s has %s: %s, or specify the cluster's release with --from", version, p.release.Source, p.release.Version, remedy)
 	case p.release.Version != version:
 		return fmt.Errorf("the cluster runs version %s, but %s has %s: specify the cluster's release with --from", version, p.release.Source, p.release.Version)
 	case p.From == "" && !p.release.Has(p.release.Name(h.facts.arch(), release.Tarball)):

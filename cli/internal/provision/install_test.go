@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/provision/release"
+	"github.com/muster/muster/internal/programs"
 )
 
 func TestProbeWaitsForAnInterruptedInstallation(t *testing.T) {
@@ -114,6 +116,27 @@ func TestPlanPrefersZstd(t *testing.T) {
 		fmt.Fprint(&got, err)
 		if warned := strings.Contains(progress.String(), "warning"); got.String() != tt.want || warned != tt.warning {
 			t.Errorf("%s: got %q after %q, want %q", desc, &got, &progress, tt.want)
+		}
+	}
+}
+
+func TestPlanNamesTheRemedyForTheClientsOwnPrograms(t *testing.T) {
+	prefix := t.TempDir()
+	dir := filepath.Join(prefix, programs.ServerDir("amd64"))
+	if os.MkdirAll(dir, 0o700) != nil || os.WriteFile(filepath.Join(dir, programs.VersionFile), []byte("1.2.0"), 0o600) != nil {
+		t.Fatal("cannot write the installation")
+	}
+	r, err := release.Installation{Program: prefix + "/bin/muster", Version: "1.2.0"}.Pack()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	p := &provisioner{release: r, env: &command.Env{Err: io.Discard}}
+	for version, want := range map[string]string{
+		"1.1.0": `run "muster swarm upgrade --install" first`, "1.3.0": "build that version", "1.2.0": `no programs for arm64: run "go run ./tools/build"`,
+	} {
+		if err := p.planInstall(t.Context(), &host{facts: facts{machine: "aarch64"}}, version); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the cluster has %s: %v", version, err)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"debug/elf"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -128,6 +130,22 @@ func TestBuildFromACRLFCheckout(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(prefix, server.path)); err == nil {
 		t.Error("the outdated programs for servers remain")
 	}
+}
+
+func TestBuildForAnotherArchitecture(t *testing.T) {
+	needs.Bulk(t)
+	b := &builder{options: options{prefix: t.TempDir()}, root: t.TempDir(), staging: t.TempDir(), out: io.Discard}
+	write(t, b.root+"/go.mod", "module example.org/m\n\ngo 1.26\n")
+	write(t, b.root+"/main.go", "package main\n\nfunc main() {}\n")
+	targets := []target{{programs.Program{Name: "small", Module: ".", Package: "."}, platform{"linux", "arm64"}, "small"}}
+	if err := errors.Join(b.prepareSources(t.Context(), targets), b.compileAll(t.Context(), targets)); err != nil {
+		t.Fatal(err)
+	}
+	built, err := elf.Open(filepath.Join(b.staging, "small"))
+	if err != nil || built.Machine != elf.EM_AARCH64 {
+		t.Fatalf("got %v, %v", built, err)
+	}
+	built.Close()
 }
 
 func TestVersionEqualsThatOfTheScript(t *testing.T) {

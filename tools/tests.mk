@@ -181,9 +181,9 @@ $(DEBIAN12_PARTS:%=nightly/%): guest-debian12
 nightly/platforms/debian13 nightly/platforms/rented: guest-debian13
 nightly/platforms/arm64: guest-arm64 programs-arm64
 nightly/install: .cache/runc.deb
-nightly/platforms/windows: client-windows-amd64 .cache/wine
+nightly/platforms/windows: client-windows-amd64 .cache/wine $(TOOLS)/ssh.exe
 
-.PHONY: $(TOOLS)/controller $(TOOLS)/testcontainers setup-terraform setup-arm64 guest-debian12 guest-debian13 guest-arm64
+.PHONY: $(TOOLS)/ssh.exe $(TOOLS)/controller $(TOOLS)/testcontainers setup-terraform setup-arm64 guest-debian12 guest-debian13 guest-arm64
 $(TOOLS)/controller:
 	go build -C $(CONTROLLER) -ldflags '-s -w' -o $(abspath $@)/controller
 
@@ -219,6 +219,9 @@ $(QEMU_USER):
 	cd $@.part && apt-get -qq -o APT::Sandbox::User=root download runc
 	mv $@.part/runc_*.deb $@
 	rmdir $@.part
+
+$(TOOLS)/ssh.exe:
+	GOOS=windows GOARCH=amd64 go build -ldflags '-s -w' -o $@ ./integration/internal/laptop/ssh
 
 # Debian 12's Wine cannot run Go programs, because it has no bcryptprimitives.dll.
 .cache/wine:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -99,12 +100,18 @@ func (s BackupServer) upload(
 	return &nodepb.BackUpVolumesResponse{Result: restic.Result(name, b, err), Pause: durationpb.New(c.Pause)}
 }
 
-// heldSince returns the time of the oldest held snapshot of a volume's current directory, or nil.
+// holdRecordedFor limits how long backups record a held snapshot. Without a limit, one failed update would keep every
+// recovery waiting, and "backup status --exit-code" failing, long after the application has run on the later data.
+const holdRecordedFor = 7 * 24 * time.Hour
+
+// heldSince returns the time of the oldest recent held snapshot of a volume's current directory, or nil.
 func (s *Store) heldSince(name string) *timestamppb.Timestamp {
 	list, _ := s.snapshots(name) // a backup is better than none
 	created := s.named(name).report().GetCreatedAt().AsTime()
 	for _, v := range list {
-		if v.GetHeld() && !held.IsSuperseded(v) && v.GetCreatedAt().AsTime().After(created) {
+		at := v.GetCreatedAt().AsTime()
+		isRecent := at.After(created) && time.Since(at) < holdRecordedFor
+		if v.GetHeld() && !held.IsSuperseded(v) && isRecent {
 			return v.GetCreatedAt()
 		}
 	}

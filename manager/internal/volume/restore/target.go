@@ -12,7 +12,9 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/repokey"
 	"github.com/muster/muster/internal/volume/restrict"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/volume/definition"
 	"github.com/muster/muster/proto/access"
@@ -128,7 +130,18 @@ func (o origin) newVolume(st *state.State) (*clusterpb.VolumeSpec, *clusterpb.Vo
 	if stack.Of(s) == "" || !feature.StackRestores.In(st.Cluster()) {
 		return s, nil
 	}
-	return s, definition.PolicyOf(o.backup, o.source) // the stack's next deploy cannot change it
+	return s, o.policy(st) // the stack's next deploy cannot change it
+}
+
+// policy returns the source's policy. A backup has none if the stack had no services, as before a rename, or if an
+// earlier release took it.
+func (o origin) policy(st *state.State) *clusterpb.VolumePolicy {
+	current := proto.CloneOf(volumeapi.Named(st, o.source).GetPolicy())
+	if _, recorded := o.backup.GetApplication()[repokey.VolumeEntry+o.source]; recorded || current == nil || o.request.GetForeign() != nil {
+		return definition.PolicyOf(o.backup, o.source)
+	}
+	current.Availability = clusterpb.VolumePolicy_AVAILABILITY_UNSPECIFIED
+	return current
 }
 
 // setOwner labels a copy. An admin's data belongs to no stack, because a deploy replaces the labels of its own volumes.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 
 	"github.com/muster/muster/cli/internal/backupprogress"
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/internal/volume/repokey"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -30,6 +31,8 @@ const maxSnapshotItem = 32 << 20
 // sourceVolume is a volume whose backups a restore can read.
 type sourceVolume struct {
 	name, stack string
+	// path is the project's path that the volume replaces, such as "data". It is empty for any other volume.
+	path string
 	// record is nil for a removed volume.
 	record *clusterpb.Volume
 	// lastBackup is zero if the cluster has recorded no backup of that name.
@@ -42,14 +45,14 @@ func (v sourceVolume) isRemoved() bool { return v.record == nil }
 type inventory map[string]sourceVolume
 
 // addBackup records the last backup of a volume. A removed volume belongs to the stack that its backup names.
-func (inv inventory) addBackup(name, stackName string, at time.Time) {
-	v := cmp.Or(inv[name], sourceVolume{name: name, stack: stackName})
+func (inv inventory) addBackup(named sourceVolume, at time.Time) {
+	v := cmp.Or(inv[named.name], named)
 	v.lastBackup = at
-	inv[name] = v
+	inv[v.name] = v
 }
 
 func (inv inventory) addVolume(v *clusterpb.Volume) {
-	inv[v.GetSpec().GetName()] = sourceVolume{name: v.GetSpec().GetName(), stack: stack.Of(v.GetSpec()), record: v}
+	inv[v.GetSpec().GetName()] = sourceVolume{name: v.GetSpec().GetName(), stack: stack.Of(v.GetSpec()), path: project.PathOf(v.GetSpec()), record: v}
 }
 
 // members returns the named volume, or else the volumes of the stack with that name. An existing stack takes precedence
@@ -74,7 +77,8 @@ func (r *restorer) localInventory(ctx context.Context, existing []*controlpb.Vol
 	}
 	backups, _ := backupprogress.List(ctx, r.env, "")
 	for _, b := range backups {
-		inv.addBackup(b.GetName(), b.GetStack(), b.GetBackup().GetAt().AsTime())
+		named := sourceVolume{name: b.GetName(), stack: b.GetStack(), path: project.PathOf(b.GetBackup().GetVolumeSpec())}
+		inv.addBackup(named, b.GetBackup().GetAt().AsTime())
 	}
 	return inv
 }
@@ -121,7 +125,8 @@ func readForeignCluster(archive []byte) (*foreignCluster, error) {
 	})
 	for name, set := range c.sets {
 		if series := set.GetSeries(); len(series) > 0 && !strings.HasPrefix(name, "@") { // "@images" is not a volume
-			c.inventory.addBackup(name, series[len(series)-1].GetLabels()[stack.Label], set.GetCreatedAt().AsTime())
+			labels := series[len(series)-1].GetLabels()
+			c.inventory.addBackup(sourceVolume{name: name, stack: labels[stack.Label], path: labels[project.Label]}, set.GetCreatedAt().AsTime())
 		}
 	}
 	return c, err

@@ -23,16 +23,21 @@ const maxNamedStacks = 10
 
 // run selects the kind of restore from the options, and from what is left of the target.
 func (r *restorer) run(ctx context.Context, target, ref string) error {
-	switch {
-	case r.lostOnly:
-		return r.recoverLost(ctx, target, ref)
-	case r.source != "":
+	if r.source != "" {
 		return r.restoreForeign(ctx, target, ref)
 	}
 	all, err := client.ListVolumes(ctx, r.volumes)
 	if err != nil {
 		return err
 	}
+	r.warnOfAdopted(all, target)
+	if r.lostOnly {
+		return r.recoverLost(ctx, target, ref)
+	}
+	return r.restoreLocal(ctx, all, target, ref)
+}
+
+func (r *restorer) restoreLocal(ctx context.Context, all []*controlpb.VolumeView, target, ref string) error {
 	inv := r.localInventory(ctx, all)
 	t, err := r.newTransfer(ctx, inv, target, r.isDeployed(ctx, target))
 	if err != nil {

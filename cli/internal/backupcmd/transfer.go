@@ -52,16 +52,6 @@ type capture struct {
 	undo    *undo.Guide
 }
 
-func (t *transfer) targetOf(source string) string {
-	switch {
-	case !t.isStack:
-		return t.into
-	case t.from == t.into:
-		return source
-	}
-	return t.into + "_" + strings.TrimPrefix(source, t.from+"_")
-}
-
 func (t *transfer) request(v sourceVolume, ref string) *controlpb.StartRestoreRequest {
 	r := &controlpb.StartRestoreRequest{Name: v.name, Backup: ref, Node: t.node, Foreign: t.foreign, DryRun: true}
 	if t.earlier && ref == "" {
@@ -72,7 +62,7 @@ func (t *transfer) request(v sourceVolume, ref string) *controlpb.StartRestoreRe
 	}
 	r.Targets = make(map[string]string)
 	for _, member := range t.members {
-		r.Targets[member.name] = t.targetOf(member.name)
+		r.Targets[member.name] = t.targetOf(member)
 	}
 	if t.isStack {
 		r.TargetStack = t.into

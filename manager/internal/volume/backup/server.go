@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/lineage"
 	"github.com/muster/muster/internal/volume/mark"
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/internal/volume/retention"
 	"github.com/muster/muster/internal/wait"
@@ -51,8 +52,12 @@ func (s *Scheduler) ListVolumeBackups(r *backuppb.ListVolumeBackupsRequest, out 
 func lastBackups(st *state.State) (found []*backuppb.VolumeBackup) {
 	for set := range state.BackupSets(st) {
 		if series := lastBackup(set); series != nil {
+			b := backupOf(series.GetStatus().GetLastSuccess())
+			if path := series.GetLabels()[project.Label]; path != "" { // the name of a copy in another stack depends on it
+				b.VolumeSpec = &clusterpb.VolumeSpec{Name: set.GetName(), Labels: map[string]string{project.Label: path}}
+			}
 			found = append(found, &backuppb.VolumeBackup{
-				Name: set.GetName(), Backup: backupOf(series.GetStatus().GetLastSuccess()), Former: !currentSeries(st, set)[series.GetId()],
+				Name: set.GetName(), Backup: b, Former: !currentSeries(st, set)[series.GetId()],
 				Stack: series.GetLabels()[stack.Label],
 			})
 		}

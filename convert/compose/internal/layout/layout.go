@@ -139,7 +139,7 @@ func (l *Layout) isData(p string, skip []string) bool {
 	case l.isFile(p):
 		return isDataFile(path.Base(p))
 	}
-	found := inspect(l.abs(p), skip)
+	found := l.inspectContent(p, skip)
 	return !found.hasFiles || l.looksLikeData(p, found)
 }
 
@@ -151,8 +151,10 @@ func (l *Layout) looksLikeData(p string, found local) bool {
 	anyTarget := func(is func(string) bool) bool {
 		return slices.ContainsFunc(l.mounts[p], func(m Mount) bool { return is(path.Clean(m.Target)) })
 	}
-	hasDataNames := !anyTarget(isConfigTarget) && (hasDataName(p) || anyTarget(hasDataName))
-	return anyTarget(isDataTarget) || !found.isSource && (found.database != "" || found.unreadable || found.large || hasDataNames)
+	hasDataNames := hasDataName(p) || hasDataParent(p) || anyTarget(hasDataName)
+	// Docker creates a missing directory as root, and an entrypoint changes its owner in order to write to it.
+	hasHints := !anyTarget(isConfigTarget) && (hasDataNames || ownersDiffer(l.abs(p), l.in.Dir))
+	return anyTarget(isDataTarget) || !found.isSource && (found.database != "" || found.unreadable || found.large || hasHints)
 }
 
 // isFile reports whether a path is a file on the client. If it is missing, its names decide.
@@ -251,7 +253,7 @@ func (l *Layout) Describe(root *project.Volume) project.Volume {
 	for _, n := range l.Nested(v.Path) {
 		uploads = append(uploads, n.Below)
 	}
-	found := inspect(v.Local, uploads)
+	found := l.inspectContent(v.Path, uploads)
 	switch {
 	case !found.hasFiles:
 		mounted := relativeTo(v.Path, slices.Collect(maps.Keys(l.mounts)))

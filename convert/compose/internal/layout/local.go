@@ -7,6 +7,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/proto/file"
 )
@@ -59,6 +60,15 @@ func inspect(abs string, skip []string) (l local) {
 		return nil
 	})
 	return l
+}
+
+// inspectContent is like inspect for a path of the project. The compose file is not content of its own directory,
+// which some applications mount to store their state there.
+func (l *Layout) inspectContent(p string, skip []string) local {
+	if p == "." {
+		skip = slices.Concat(skip, strings.Fields(composeNames))
+	}
+	return inspect(l.abs(p), skip)
 }
 
 // addFile records a file, and returns about its size in an archive.

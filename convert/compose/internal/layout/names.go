@@ -16,7 +16,8 @@ const (
 	databaseNames      = "pg_version ibdata1 aria_log_control wiredtiger acme.json .ha_version"
 	// sourceNames mark the top directory of source code.
 	sourceNames = ".git dockerfile package.json go.mod manage.py requirements.txt pyproject.toml composer.json gemfile cargo.toml pom.xml " +
-		"compose.yaml compose.yml docker-compose.yaml docker-compose.yml"
+		composeNames
+	composeNames = "compose.yaml compose.yml docker-compose.yaml docker-compose.yml"
 	// fileExtensions and fileNames identify a file that does not exist on the client. Directories have dots too, as in
 	// conf.d, data.ms and example.com.
 	fileExtensions = ".conf .cfg .cnf .config .ini .env .toml .yaml .yml .json .hjson .xml .properties .txt .csv .sql .sh .py .js .php .rb .exs " +
@@ -24,6 +25,11 @@ const (
 	fileNames = "caddyfile corefile dockerfile"
 	// dataWords are the names of directories in which applications store their state.
 	dataWords = "data db database storage uploads"
+	// dataParents are the names of directories that have one data directory for each service. A directory named db or
+	// database often has migrations instead.
+	dataParents = "data appdata volumes"
+	// dataTargets are the directories outside /var/lib to which images write their state.
+	dataTargets = "/data /etc/letsencrypt /etc/pihole /etc/wireguard"
 )
 
 func isListed(list, word string) bool {
@@ -46,7 +52,7 @@ func IsFileName(p string) bool {
 // isDataTarget reports whether images store their state at a mount's target. Below /var/lib, images also read
 // configuration, as from /var/lib/grafana/dashboards.
 func isDataTarget(target string) bool {
-	return target == "/data" || path.Dir(target) == "/var/lib" || strings.HasPrefix(target, "/var/lib/") && hasDataName(target)
+	return isListed(dataTargets, target) || path.Dir(target) == "/var/lib" || strings.HasPrefix(target, "/var/lib/") && hasDataName(target)
 }
 
 func isConfigTarget(target string) bool {
@@ -58,6 +64,11 @@ func hasDataName(p string) bool {
 	name := strings.ToLower(path.Base(p))
 	words := strings.FieldsFunc(name, func(r rune) bool { return !unicode.IsLetter(r) })
 	return isListed(dataWords, name) || slices.ContainsFunc(words, func(word string) bool { return strings.HasSuffix(word, "data") })
+}
+
+// hasDataParent reports whether a path is below a directory such as ./data or ./volumes.
+func hasDataParent(p string) bool {
+	return slices.ContainsFunc(strings.Split(path.Dir(p), "/"), func(name string) bool { return isListed(dataParents, name) })
 }
 
 // below returns the path of child relative to parent, if child is below parent. Both are clean.

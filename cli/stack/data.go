@@ -44,6 +44,10 @@ func (o dataOptions) writeVolumes(env *command.Env, volumes []project.Volume) {
 			state = "; this computer has data for it: " + dataRemedy
 		}
 		line(env.Out, "%s is volume %s%s", path, v.Name, state)
+		if v.Used && v.Content == project.Data && o.importData {
+			env.Warn(command.Printable(fmt.Sprintf("%s is not imported, because its volume is not new; to discard the volume's data and import again, "+
+				`remove the stack, run "muster volume rm %s", and repeat the deploy`, path, v.Name)))
+		}
 		if v.Used && v.Content == project.Files {
 			env.Warn(command.Printable(fmt.Sprintf("%s is a volume, so edits on this computer are not deployed; "+
 				"if it is configuration or code, list it in x-muster.upload, and otherwise in x-muster.data", path)))

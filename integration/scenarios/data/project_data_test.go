@@ -163,7 +163,8 @@ func TestProjectDataIsImportedOnce(t *testing.T) {
 		o.setServices("", mounts)
 		o.expect(0, "stack deploy --import-data", `Importing \./data`)
 		o.addFiles("data/rows=newer")
-		o.expect(0, "stack deploy --import-data", "the files on this computer are not used.*nothing changed")
+		o.expect(0, "stack deploy --import-data", `\./data is not imported.*"muster volume rm `+volumeFor("data")+
+			`".*the files on this computer are not used.*nothing changed`)
 		o.expectFile("w2", volumeFor("data"), "rows", "1", 0o640)
 		o.expectFile("w2", project.VolumeName("s", "app.db", true), "app.db", "2", 0o640)
 		o.expectFile("w2", project.VolumeName("s", "acme.json", true), "acme.json", "", 0o600)

@@ -54,7 +54,9 @@ func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progre
 				return x.layers(ctx, r, n, from.Image, progress)
 			})
 		case *clusterpb.Mount_Bind:
-			at, err = bindSource(from.Bind)
+			if at, err = bindSource(from.Bind); err != nil {
+				err = withMissingSources(err, pod.Main(r.Task.GetSpec()).GetMounts()[n+1:])
+			}
 		case *clusterpb.Mount_Pod:
 			at, err = x.podMount(ctx, r.Task, n, from.Pod)
 		}
@@ -121,6 +123,23 @@ func bindSource(b *clusterpb.BindMount) (string, error) {
 	return "", fmt.Errorf("bind-propagation %s: %s, which contains %s, is not mounted as shared on this node", propagationName(b.GetPropagation()), on.Mountpoint, source)
 }
 
+// withMissingSources adds the missing bind sources of the later mounts to err, so that the user can create all of them
+// before the next attempt.
+func withMissingSources(err error, later []*clusterpb.Mount) error {
+	var missing []string
+	for _, m := range later {
+		if b := m.GetBind(); b != nil && !b.GetCreateSource() {
+			if _, statErr := os.Stat(b.GetSource()); errors.Is(statErr, fs.ErrNotExist) {
+				missing = append(missing, b.GetSource())
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; also missing: %s", err, strings.Join(missing, ", "))
+}
+
 // checkMissingSource returns the error for a bind source that does not exist, or nil if it may be created.
 func checkMissingSource(source string, create bool) error {
 	switch {
@@ -128,7 +147,7 @@ func checkMissingSource(source string, create bool) error {
 		return fmt.Errorf("bind source path does not exist: %s; the node serves Docker's API at /run/muster/docker.sock: "+
 			`mount that path instead, or set "docker-socket: %[1]s" in the daemon's configuration`, source)
 	case !create:
-		return fmt.Errorf("bind source path does not exist: %s; create it on the node, "+
+		return fmt.Errorf("bind source path does not exist: %s; mount a volume instead, which gets backups, or create it on the node, "+
 			"or set bind.create_host_path in a compose file or bind-create-src in a mount", source)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/worker/executor"
 )
 
 func TestOpenFileLimitIsLoweredToTheHosts(t *testing.T) {
@@ -24,5 +25,20 @@ func TestMissingDockerSocketNamesMustersSocket(t *testing.T) {
 		if err := checkMissingSource("/var/run/docker.sock", create); !strings.Contains(fmt.Sprint(err), "/run/muster/docker.sock") {
 			t.Errorf("create %t: %v", create, err)
 		}
+	}
+}
+
+func TestMissingBindSourcesAreReportedTogether(t *testing.T) {
+	dir, container := t.TempDir(), &clusterpb.ContainerSpec{}
+	for _, b := range []*clusterpb.BindMount{
+		{Source: dir + "/a"}, {Source: dir}, {Source: dir + "/b"}, {Source: dir + "/created", CreateSource: true}, {Source: dir + "/c"},
+	} {
+		container.Mounts = append(container.Mounts, &clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: b}})
+	}
+	r := executor.Request{Task: &clusterpb.Task{Spec: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{container}}}}
+	_, err := new(Executor).prepareMounts(t.Context(), r, nil)
+	got := strings.ReplaceAll(fmt.Sprint(err), dir, "")
+	if !strings.Contains(got, "does not exist: /a;") || !strings.HasSuffix(got, "; also missing: /b, /c") {
+		t.Errorf("got %q", got)
 	}
 }

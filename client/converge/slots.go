@@ -35,7 +35,7 @@ func slots(svc *clusterpb.Service, tasks []*clusterpb.Task, current func(*cluste
 	}
 	var list []Slot
 	for _, number := range slotNumbers(int(svc.GetSpec().GetReplicated().GetReplicas()), bySlot) {
-		s := slot(number, bySlot[number], current, now)
+		s := slot(svc, number, bySlot[number], current, now)
 		s.number = number
 		if t := deferredTask(svc, bySlot[number], current); t != nil {
 			s.Deferred = true
@@ -152,7 +152,7 @@ func slotNumbers(replicas int, bySlot map[uint32][]*clusterpb.Task) (list []uint
 }
 
 // slot returns the status of a slot, based on its most relevant task.
-func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) Slot {
+func slot(svc *clusterpb.Service, number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) bool, now time.Time) Slot {
 	if len(tasks) == 0 {
 		return Slot{Name: strconv.FormatUint(uint64(number), 10), State: lifecycle.New, Reason: "no task yet"}
 	}
@@ -170,7 +170,7 @@ func slot(number uint32, tasks []*clusterpb.Task, current func(*clusterpb.Task) 
 	case lifecycle.Serving(t):
 		s.Done, s.SilentPorts = true, silentPorts(t)
 		s.setReason("")
-	case probation.AwaitsNextRun(t, probation.Among(tasks), now):
+	case len(svc.GetSpec().GetRoutes()) == 0 && probation.AwaitsNextRun(t, probation.Among(tasks), now):
 		s.Done, s.awaitsNextRun = true, true
 		s.setReason("completed, and runs again after its restart delay")
 	default:

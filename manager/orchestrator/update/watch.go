@@ -118,7 +118,28 @@ func (p *planner) hasRunPeriodically(s slot.Slot) bool {
 			return false
 		}
 	}
-	return hasRun && len(p.outdated(s)) == 0 && (probation.HasSchedule(s.Newest()) || p.usedToExit(s))
+	if !hasRun || len(p.outdated(s)) > 0 || len(p.svc.GetSpec().GetRoutes()) > 0 {
+		return false
+	}
+	return p.usedToExit(s) || probation.HasSchedule(s.Newest()) && !p.usedToStayUp(s)
+}
+
+// usedToStayUp reports whether a slot's earlier version had the same restart delay, and ran until it was stopped. That delay
+// is then a backoff, not a schedule.
+func (p *planner) usedToStayUp(s slot.Slot) bool {
+	i := slices.IndexFunc(s.Tasks, func(t *clusterpb.Task) bool {
+		hasRun := t.GetRunningAt() != nil || lifecycle.EndedByItself(t.GetStatus().GetState())
+		return hasRun && t.GetSpecVersion() != p.svc.GetSpecVersion()
+	})
+	if i < 0 {
+		return false
+	}
+	last := s.Tasks[i]
+	hasCompleted := func(t *clusterpb.Task) bool {
+		return t.GetSpecVersion() == last.GetSpecVersion() && t.GetStatus().GetState() == lifecycle.Complete
+	}
+	hasSameDelay := spec.RestartDelay(last.GetSpec().GetRestart()) == spec.RestartDelay(s.Newest().GetSpec().GetRestart())
+	return hasSameDelay && !lifecycle.EndedByItself(last.GetStatus().GetState()) && !slices.ContainsFunc(s.Tasks, hasCompleted)
 }
 
 // usedToExit reports whether the last task of an earlier version that ran in a slot has exited with status 0.

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/worker/executor/executortest"
 )
 
 // withDeployReceiver runs f on a cluster that has version 1 of an [application], and then a receiver of deploys. expect checks
@@ -83,5 +84,26 @@ func TestReceiverHearsOfEachServiceDeployOnce(t *testing.T) {
 			s.Run("", "service "+step.line, step.status, "")
 			expect(step.want...)
 		}
+	})
+}
+
+func TestNewCrashLoopIsNotSentAsCompleted(t *testing.T) {
+	withDeployReceiver(t, func(s appScene, expect func(...string)) {
+		s.ScriptService("api", s.Registry.Push("api:1", "api 1"), executortest.Behaviour{ExitAfter: 4 * time.Second, Exit: scenario.Exit(1)})
+		s.Run("", "service create -d --name api api:1", 0, "")
+		time.Sleep(5 * time.Minute)
+		expect()
+	})
+}
+
+func TestUpdateWithFailedTasksIsSentAsFailed(t *testing.T) {
+	withDeployReceiver(t, func(s appScene, expect func(...string)) {
+		s.ScriptService("api", s.Registry.Push("api:1", "api 1"), works)
+		s.ScriptService("api", s.Registry.Push("api:2", "api 2"), executortest.Behaviour{ExitAfter: 4 * time.Second, Exit: scenario.Exit(1)})
+		s.Run("", "service create -q --name api api:1", 0, "")
+		expect("COMPLETED service api: deploy")
+		s.Run("", "service update -d --image api:2 --update-failure-action continue api", 0, "")
+		time.Sleep(5 * time.Minute)
+		expect("FAILED service api: deploy")
 	})
 }

@@ -2,11 +2,14 @@ package notify
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/task/version"
@@ -14,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
@@ -22,16 +26,16 @@ import (
 )
 
 // planDeploy returns the oldest result of a deploy that a receiver lacks, if there is one.
-func planDeploy(r *clusterpb.Receiver, st *state.State) []*clusterpb.Notification {
+func planDeploy(r *clusterpb.Receiver, st *state.State, now time.Time) []*clusterpb.Notification {
 	if !r.GetSpec().GetDeploys() {
 		return nil
 	}
 	var results []*clusterpb.DeployResult
 	for s := range state.Stacks(st) {
-		results = append(results, stackResult(r, st, s))
+		results = append(results, stackResult(r, st, s, now))
 	}
 	for svc := range st.Services() {
-		results = append(results, serviceResult(r, st, svc))
+		results = append(results, serviceResult(r, st, svc, now))
 	}
 	results = slices.DeleteFunc(results, func(d *clusterpb.DeployResult) bool { return d == nil || d.GetFailed() && queuedResult(r, d) != nil })
 	if len(results) == 0 {
@@ -60,7 +64,7 @@ func isSettled(r *clusterpb.Receiver, d *clusterpb.DeployResult) bool {
 
 // stackResult returns the result of a stack's last revision. It returns nil if that is in progress or settled, or has changed
 // no service.
-func stackResult(r *clusterpb.Receiver, st *state.State, s *clusterpb.Stack) *clusterpb.DeployResult {
+func stackResult(r *clusterpb.Receiver, st *state.State, s *clusterpb.Stack, now time.Time) *clusterpb.DeployResult {
 	revision := stack.Present(s)
 	d := &clusterpb.DeployResult{Id: s.GetId(), Revision: revision.GetNumber(), StartedAt: revision.GetCreatedAt()}
 	if s.GetRemoving() || isSettled(r, d) {
@@ -79,10 +83,10 @@ func stackResult(r *clusterpb.Receiver, st *state.State, s *clusterpb.Stack) *cl
 		if !exists {
 			continue
 		}
-		if failure := failureOf(svc, cmp.Or(revision.GetRollouts()[name].GetSpecVersion(), svc.GetSpecVersion())); failure != "" {
+		if failure := failureOf(svc, cmp.Or(revision.GetRollouts()[name].GetSpecVersion(), svc.GetSpecVersion()), d.GetStartedAt().AsTime()); failure != "" {
 			failures = append(failures, name+": "+failure)
 		}
-		isComplete = isComplete && hasCompleted(st, svc)
+		isComplete = isComplete && hasCompleted(st, svc, now)
 	}
 	switch {
 	case len(failures) > 0:
@@ -97,7 +101,7 @@ func stackResult(r *clusterpb.Receiver, st *state.State, s *clusterpb.Stack) *cl
 
 // serviceResult is like [stackResult], for the last change of a service's tasks. It skips jobs, and the changes that a stack
 // has made.
-func serviceResult(r *clusterpb.Receiver, st *state.State, svc *clusterpb.Service) *clusterpb.DeployResult {
+func serviceResult(r *clusterpb.Receiver, st *state.State, svc *clusterpb.Service, now time.Time) *clusterpb.DeployResult {
 	first := rollout.Present(svc)
 	if i := slices.IndexFunc(svc.GetHistory(), func(old *clusterpb.SpecRecord) bool { return old.GetSpecVersion() == svc.GetSpecVersion() }); i >= 0 {
 		first = svc.GetHistory()[i]
@@ -119,8 +123,8 @@ func serviceResult(r *clusterpb.Receiver, st *state.State, svc *clusterpb.Servic
 	default:
 		d.Action = "deploy"
 	}
-	failure := failureOf(svc, svc.GetSpecVersion())
-	if failure == "" && !hasCompleted(st, svc) {
+	failure := failureOf(svc, svc.GetSpecVersion(), d.GetStartedAt().AsTime())
+	if failure == "" && !hasCompleted(st, svc, now) {
 		return nil
 	}
 	d.Failed, d.Details = failure != "", cmp.Or(failure, "Image: "+pod.Image(svc.GetSpec().GetTask(), svc.GetImages()))
@@ -136,8 +140,8 @@ func isByStack(st *state.State, svc *clusterpb.Service, record *clusterpb.SpecRe
 	})
 }
 
-// failureOf returns why a service has not reached a spec version, or "" if it has or still may.
-func failureOf(svc *clusterpb.Service, specVersion uint64) string {
+// failureOf returns why a service has not reached the spec version of a deploy, or "" if it has or still may.
+func failureOf(svc *clusterpb.Service, specVersion uint64, deployedAt time.Time) string {
 	u, isCurrent := svc.GetUpdate(), svc.GetSpecVersion() == specVersion
 	switch {
 	case !isCurrent && rollout.FellShort(svc, specVersion):
@@ -148,6 +152,12 @@ func failureOf(svc *clusterpb.Service, specVersion uint64) string {
 		return "its run failed"
 	case rollout.IsPaused(u.GetState()) && rollout.HasFailed(u):
 		return u.GetMessage()
+	case !rollout.IsOver(u.GetState()), u.GetCompletedAt().AsTime().Before(deployedAt): // it may be an earlier deploy's rollout
+		return ""
+	case rollout.Failed(u) > 0:
+		return fmt.Sprintf("its rollout has ended, but %d of its tasks failed", rollout.Failed(u))
+	case guard.HasMoreErrors(svc):
+		return "its rollout has ended, but the traffic check failed"
 	}
 	return ""
 }
@@ -159,9 +169,23 @@ func rollbackReason(svc *clusterpb.Service) string {
 	return "it was rolled back or changed before its rollout completed"
 }
 
-func hasCompleted(st *state.State, svc *clusterpb.Service) bool {
+func hasCompleted(st *state.State, svc *clusterpb.Service, now time.Time) bool {
 	if spec.IsJob(svc.GetSpec()) {
 		return job.IsScheduled(svc.GetSpec()) || order.IsFinished(svc)
 	}
-	return order.IsFinished(svc) && rollout.IsOver(svc.GetUpdate().GetState()) && judge.Works(st, svc)
+	return order.IsFinished(svc) && rollout.IsOver(svc.GetUpdate().GetState()) && judge.Works(st, svc) && !isMonitored(st, svc, now)
+}
+
+// isMonitored reports whether a new service has a task in its monitor period. No rollout watches the first tasks, and a crash
+// loop runs between its crashes.
+func isMonitored(st *state.State, svc *clusterpb.Service, now time.Time) bool {
+	if !rollout.HasNone(svc.GetUpdate().GetState()) {
+		return false
+	}
+	for t := range st.TasksOf(svc.GetId()) {
+		if lifecycle.Serving(t) && lifecycle.Uptime(t, now) < spec.Monitor(svc.GetSpec().GetUpdate()) {
+			return true
+		}
+	}
+	return false
 }

@@ -85,7 +85,7 @@ func (n *Notifier) enqueue(ctx context.Context, receivers []*clusterpb.Receiver,
 	for _, r := range receivers {
 		name, list := r.GetSpec().GetName(), plan(r, d, current.Unknown, now)
 		if isIdle := len(list)+len(r.GetQueue()) == 0; isIdle {
-			list = planDeploy(r, n.cfg.Store.State())
+			list = planDeploy(r, n.cfg.Store.State(), now)
 		}
 		if len(list) == 0 {
 			continue

@@ -14,6 +14,9 @@ import (
 // minScanGap apart, and are repeated after scanPeriod.
 const minScanGap, scanPeriod, scanTimeout = 30 * time.Second, 10 * time.Minute, 2 * time.Minute
 
+// gapFactor is the minimum ratio of the gap after a scan to its duration. A full disk may fill again after every scan.
+const gapFactor = 10
+
 // scan names the largest user of a disk that lacks space, until ctx is done.
 func (w *Watch) scan(ctx context.Context) {
 	var again <-chan time.Time
@@ -28,9 +31,10 @@ func (w *Watch) scan(ctx context.Context) {
 		if i < 0 {
 			continue
 		}
+		start := time.Now()
 		w.scanDisk(ctx, w.cfg.Dirs[i])
 		again = time.After(scanPeriod)
-		wait.Sleep(ctx, minScanGap)
+		wait.Sleep(ctx, max(minScanGap, gapFactor*time.Since(start)))
 	}
 }
 
@@ -45,7 +49,7 @@ func (w *Watch) scanDisk(ctx context.Context, dir string) {
 		return
 	}
 	w.scans[dir] = "; " + units.BytesSize(float64(d.usage.Available)) + " of " + units.BytesSize(float64(d.usage.Size)) + " was free at the last scan"
-	if user != "" {
+	if user != "" && ctx.Err() == nil { // an incomplete scan has probably missed the largest
 		w.scans[dir] += ", and the largest container, log or volume is " + user
 	}
 }

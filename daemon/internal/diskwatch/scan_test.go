@@ -46,3 +46,28 @@ func TestPressureNamesTheLargestUser(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowScansLeaveTheDiskAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var measurements, scans atomic.Int64
+		w := New(Config{
+			Dirs: []string{"/state"}, Log: slog.New(slog.DiscardHandler),
+			Measure: func(string) (diskspace.Usage, error) { // the disk fills again and again
+				return diskspace.Usage{Size: gib, Available: measurements.Add(1) % 2 * mib}, nil
+			},
+			LargestUser: func(ctx context.Context, _ string) string {
+				scans.Add(1)
+				<-ctx.Done()
+				return "the log of container web (1KiB)"
+			},
+		})
+		go func() { _ = w.Run(t.Context()) }()
+		time.Sleep(time.Hour - time.Second)
+		if busy := time.Duration(scans.Load()) * scanTimeout; busy > time.Hour/10 {
+			t.Errorf("scanned for %s in an hour", busy)
+		}
+		if err := w.Pressure(t.Context()); err == nil || strings.Contains(err.Error(), "largest") {
+			t.Errorf("after an incomplete scan: got %v", err)
+		}
+	})
+}

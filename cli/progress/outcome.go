@@ -83,6 +83,9 @@ func (f *follower) outcome(ctx context.Context) error {
 			return nil
 		}
 		f.explain(ctx)
+		if !f.report.Job { // repeating a deploy retries a job, but not a service that has used up its restarts
+			fmt.Fprintf(f.env.Err, "after fixing the cause, run \"muster service restart %s\"\n", f.name)
+		}
 		err := fmt.Errorf("service %s: tasks failed and will not be restarted", f.name)
 		if status := f.report.Failure.Status; f.opts.ExitStatus && status > 0 {
 			return &command.StatusError{Status: status, Err: err}

@@ -78,6 +78,9 @@ func (t *transfer) finishStack(ctx context.Context, restored []*controlpb.Restor
 		resp = &controlpb.RestoreStackResponse{Warnings: []string{"it needs the releases and the passwords that ran on the data, which are not known: " + errtext.Line(err)}}
 	}
 	t.printRemaining(ctx, restored, resp.GetWarnings(), deploys || wasDeployed, err == nil && !deploys)
+	if deploys || wasDeployed {
+		t.compareOlder(ctx, resp.GetWarnings())
+	}
 	if !deploys {
 		return nil
 	}
@@ -102,7 +105,11 @@ func (t *transfer) printRemaining(ctx context.Context, restored []*controlpb.Res
 	for _, line := range differences {
 		fmt.Fprintln(t.env.Err, "  "+command.Printable(line))
 	}
-	if canRedeploy && t.from == t.into {
+	switch {
+	case !canRedeploy || t.from != t.into:
+	case t.foreign == nil && deployed:
+		t.adviseDeploy(t.newest())
+	default:
 		fmt.Fprintln(t.env.Err, "To get the services and secrets of the backup instead, repeat this command with --redeploy.")
 	}
 }

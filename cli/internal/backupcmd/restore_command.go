@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,6 +25,8 @@ Use --lost in a runbook. It waits for a failover or restore in progress, recover
 
 A stack that was removed with its volumes comes back with the services and secrets that ran on its backup. If you have deployed it again, --removed selects the data from before the removal.
 
+If restored data does not match the stack's secrets or release, the warning has a command with --definition-only. It deploys the services and secrets that ran on the backup COPY, and changes no data. "muster stack rollback" undoes it.
+
 With --to, copy the newest backups into another stack or volume, which may exist. With --source, read them from the destination of another cluster, without writing to it. Neither deploys anything, and both report how the stack differs from the one that ran on the data.
 
 After the loss of all nodes, specify the DESTINATION of the backups and an empty server. The command installs muster there, restores the cluster with its data, removes the nodes that do not respond, and waits for the services. It finds the key if "backup setup" ran on this computer. To practice, use "muster swarm restore --rehearse".`
@@ -33,10 +36,10 @@ type restoreOptions struct {
 	// cluster has the flags for the restore of a cluster, including those that open a destination.
 	cluster recovery.Rebuild
 
-	yes, dryRun, lostOnly bool
-	cancel, status        bool
-	to, source, node      string
-	redeploy              bool
+	yes, dryRun, lostOnly    bool
+	cancel, status           bool
+	to, source, node         string
+	redeploy, definitionOnly bool
 	// removedIsSet distinguishes --removed=false from the default, which asks.
 	removed, removedIsSet bool
 }
@@ -67,11 +70,12 @@ func newRestoreCommand(env *command.Env) *cobra.Command {
 	flags.Var(fs, "node", "", "node that gets a backup, or that has the snapshot", flags.Name, flags.Into(&r.node))
 	flags.On(fs, &r.removed, "removed", "", "use the backups from before the volumes were removed and created again")
 	flags.On(fs, &r.redeploy, "redeploy", "", "also deploy the services, secrets and configs that ran on the stack's backup")
+	flags.On(fs, &r.definitionOnly, "definition-only", "", "deploy the services, secrets and configs that ran on the backup COPY, and restore no data")
 	flags.On(fs, &r.cancel, "cancel", "", "cancel the restore of a volume, or dismiss its failure")
 	flags.On(fs, &r.status, "status", "", "follow all unfinished restores instead of starting one")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		r.removedIsSet = fs.Changed("removed")
-		if err := r.check(fs, clusterFlags, args); err != nil {
+		if err := cmp.Or(r.checkDefinitionOnly(fs, args), r.check(fs, clusterFlags, args)); err != nil {
 			return err
 		}
 		return r.dispatch(cmd.Context(), args)

@@ -23,7 +23,10 @@ const maxNamedStacks = 10
 
 // run selects the kind of restore from the options, and from what is left of the target.
 func (r *restorer) run(ctx context.Context, target, ref string) error {
-	if r.source != "" {
+	switch {
+	case r.definitionOnly:
+		return r.deployDefinition(ctx, target, ref)
+	case r.source != "":
 		return r.restoreForeign(ctx, target, ref)
 	}
 	all, err := client.ListVolumes(ctx, r.volumes)

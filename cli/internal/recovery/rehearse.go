@@ -33,7 +33,9 @@ const (
 
 // report has a line for each volume and service, by outcome.
 type report struct {
-	restored, mismatched, running, skipped, failed []string
+	restored, running, skipped, failed []string
+	// finished has the restores of the lines in restored.
+	finished []*controlpb.RestoreView
 	// starting is set if a line of failed may pass without a user's action.
 	starting bool
 }
@@ -88,7 +90,11 @@ func awaitOutcome(ctx context.Context, env *command.Env, p *recoverypb.Preview, 
 	writeLines(env.Out, skipped, r.skipped)
 	writeLines(env.Out, "Not restored", p.GetUnprotected())
 	writeLines(env.Out, "Started empty", p.GetEmptyVolumes())
-	writeLines(env.Out, "Restored, but check the application", r.mismatched)
+	var mismatched []string
+	for _, m := range restorewatch.Mismatches(ctx, env, r.finished) {
+		mismatched = slices.Concat(mismatched, []string{"volume " + m.Volumes + ": " + m.Differences}, m.Remedy)
+	}
+	writeLines(env.Out, "Restored, but check the application", mismatched)
 	writeLines(env.Out, "Failed", r.failed)
 	return r, nil
 }
@@ -104,9 +110,7 @@ func (r *report) addData(ctx context.Context, conn grpc.ClientConnInterface) err
 		case !restore.GetAutomatic() || restore.GetPhase() == volume.RestoreCanceled:
 		case restore.GetPhase() == volume.RestoreDone:
 			r.restored = append(r.restored, fmt.Sprintf("volume %s, as of %s", v.GetName(), restore.GetCapturedAt().AsTime().Local().Format(time.RFC3339)))
-			if restore.GetMismatch() != "" {
-				r.mismatched = append(r.mismatched, "volume "+v.GetName()+": "+restore.GetMismatch())
-			}
+			r.finished = append(r.finished, v)
 		default:
 			r.failed = append(r.failed, "volume "+v.GetName()+": "+volume.DescribeRestore(restore))
 			r.starting = r.starting || restore.GetErr()+restore.GetObstacle() == ""

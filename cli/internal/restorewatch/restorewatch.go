@@ -7,9 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/muster/muster/cli/command"
@@ -64,22 +62,9 @@ func Follow(ctx context.Context, env *command.Env, restoreID string, quiet bool)
 			}
 		}
 		if finished || time.Since(active) >= stallTimeout {
-			warnOfMismatches(env, views)
+			warnOfMismatches(ctx, env, views)
 			return outcome(views)
 		}
-	}
-}
-
-// warnOfMismatches prints one warning for the restored volumes that have the same mismatch.
-func warnOfMismatches(env *command.Env, views []*controlpb.RestoreView) {
-	names := make(map[string][]string)
-	for _, v := range views {
-		if r := v.GetRestore(); r.GetPhase() == volume.RestoreDone && r.GetMismatch() != "" {
-			names[r.GetMismatch()] = append(names[r.GetMismatch()], v.GetName())
-		}
-	}
-	for _, mismatch := range slices.Sorted(maps.Keys(names)) {
-		env.Warn(command.Printable("volume " + strings.Join(names[mismatch], ", ") + " is restored, but " + mismatch))
 	}
 }
 

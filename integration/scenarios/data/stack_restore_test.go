@@ -66,6 +66,9 @@ func (o *restoreOperator) undoable(line, want string) (undo func()) {
 	return func() {
 		o.T().Helper()
 		for _, command := range printed {
+			if strings.Contains(command[1], "--definition-only") { // a remedy, and not part of the undo
+				continue
+			}
 			o.RunWithInput(o.on, "y\n", command[1], 0, "")
 			time.Sleep(time.Minute)
 		}
@@ -146,7 +149,7 @@ func TestRedeployedStackGetsItsEarlierData(t *testing.T) {
 		}
 		o.expectContent("w1", "initdb", volumesOfShop("shop")...)
 
-		undo := o.undoable("backup restore -y --removed shop", "secret shop_password has another value.*--redeploy")
+		undo := o.undoable("backup restore -y --removed shop", "secret shop_password has another value.*--definition-only shop ")
 		o.expectContent("w1", "orders", volumesOfShop("shop")...)
 		o.expectPassword("shop", "generated")
 		undo()

@@ -3,6 +3,7 @@
 package application
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
@@ -32,6 +33,11 @@ const (
 
 // maxNamed limits the differences in a message.
 const maxNamed = 5
+
+const (
+	copyInfix     = "_restored."
+	maxSecretName = 64
+)
 
 const mismatchText = " does not match its services ("
 
@@ -112,9 +118,19 @@ func (a Application) Record() map[string]string {
 	return record
 }
 
+// CopyName returns the name of a stack's own copy of an external secret, which has the value from a backup.
+func CopyName(stackName, secret string) string {
+	if name := stackName + copyInfix + secret; len(name) <= maxSecretName {
+		return name
+	}
+	return fmt.Sprintf("%.40s%s%.6x", stackName, copyInfix, sha256.Sum256([]byte(stackName+"/"+secret)))
+}
+
+// fileKey records the copy of an external secret as the original, because the containers see no difference.
 func fileKey(f *clusterpb.ResolvedFile) string {
 	if f.GetKind() == clusterpb.FileKind_FILE_KIND_SECRET {
-		return kindSecret + "/" + f.GetName()
+		_, original, _ := strings.Cut(f.GetName(), copyInfix)
+		return kindSecret + "/" + cmp.Or(original, f.GetName())
 	}
 	return kindConfig + "/" + f.GetName()
 }

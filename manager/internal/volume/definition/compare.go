@@ -27,12 +27,17 @@ func (d Definition) Differences(st *state.State, target string) (found []string)
 	}
 	for _, f := range d.GetObjects().GetFiles() {
 		kind, name := f.GetSpec().GetKind(), f.GetSpec().GetName()
-		switch content, exists := contentOf(st, kind, rename(name)); {
+		current := rename(name)
+		if d.isExternal(f) {
+			current = effectiveSecret(st, target, name)
+		}
+		switch content, exists := contentOf(st, kind, current); {
 		case kind != file.Secret:
+		case d.isExternal(f) && target != d.Stack(): // nothing shows which secret the other stack uses instead
 		case !exists:
-			found = append(found, fmt.Sprintf("secret %s needs the value that %s had at the backup", rename(name), name))
+			found = append(found, fmt.Sprintf("secret %s needs the value that %s had at the backup", current, name))
 		case !bytes.Equal(content, f.GetContent()):
-			found = append(found, fmt.Sprintf("secret %s has another value than %s had at the backup", rename(name), name))
+			found = append(found, fmt.Sprintf("secret %s has another value than %s had at the backup", current, name))
 		}
 	}
 	for _, s := range d.GetObjects().GetServices() {

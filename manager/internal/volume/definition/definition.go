@@ -36,9 +36,9 @@ type Definition struct{ *clusterpb.StackRevision }
 func (d Definition) Stack() string { return stack.Of(d.GetObjects().GetServices()[0].GetSpec()) }
 
 // AddTo returns a copy of an application's record, with the volumes and the definition of the stack that owns a volume. A
-// definition that is too large loses its compose files, and is otherwise left out.
+// definition that is too large loses its compose files, then its external secrets, and is otherwise left out.
 func AddTo(record map[string]string, st *state.State, name string) map[string]string {
-	d, ok := definitionOf(st, stack.Of(volumeapi.Named(st, name).GetSpec()))
+	d, ok := Running(st, stack.Of(volumeapi.Named(st, name).GetSpec()))
 	keys, err := repokey.DefinitionKeys(st.Secrets(), name)
 	if !ok || err != nil {
 		return record
@@ -48,8 +48,10 @@ func AddTo(record map[string]string, st *state.State, name string) map[string]st
 		policy, _ := proto.Marshal(v.GetPolicy()) // it was stored in that encoding
 		record[repokey.VolumeEntry+v.GetSpec().GetName()] = base64.RawURLEncoding.EncodeToString(policy)
 	}
-	for _, source := range []*clusterpb.StackSource{d.GetSource(), nil} {
-		d.Source = source
+	own := d.GetObjects().GetFiles()
+	d.Objects.Files = slices.Concat(own, externalSecrets(st, d.Stack()))
+	for _, shrink := range []func(){func() {}, func() { d.Source = nil }, func() { d.Objects.Files = own }} {
+		shrink()
 		if encrypted, err := d.encrypt(keys[0]); err == nil && len(encrypted) <= maxDefinition {
 			record[repokey.DefinitionEntry] = encrypted
 			break
@@ -69,9 +71,9 @@ func PolicyOf(b *nodepb.RepositoryBackup, name string) *clusterpb.VolumePolicy {
 	return policy
 }
 
-// definitionOf returns the running objects of a stack, so it includes manual changes. Volumes are as declared, because a
+// Running returns the running objects of a stack, so it includes manual changes. Volumes are as declared, because a
 // later deploy would otherwise remove their manual backup settings. A Kubernetes namespace has no definition.
-func definitionOf(st *state.State, name string) (Definition, bool) {
+func Running(st *state.State, name string) (Definition, bool) {
 	record, _ := state.Stack(st, name)
 	if name == "" || record.GetDocumentsVersion() != 0 || len(state.StackServices(st, name)) == 0 {
 		return Definition{}, false

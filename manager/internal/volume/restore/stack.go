@@ -6,14 +6,17 @@ import (
 	"slices"
 
 	"github.com/containerd/errdefs"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/repokey"
 	"github.com/muster/muster/manager/api/service"
 	stackapi "github.com/muster/muster/manager/api/stack"
+	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/volume/definition"
 	"github.com/muster/muster/manager/internal/volume/repository"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -63,11 +66,49 @@ func (s Server) deploy(ctx context.Context, d definition.Definition, r *controlp
 	}
 	stacks := s.Stacks
 	stacks.Images = recordedImages{current: s.Stacks.Images, definition: d}
-	resp, err := stacks.Apply(ctx, &controlpb.ApplyRequest{
-		Stack: r.GetStack(), Objects: d.GetObjects(), Source: d.GetSource(), Inputs: d.GetInputs(), Plan: r.GetDryRun(),
+	// An external secret's former value is only for admins, because nothing records who was allowed to use it.
+	objects := d.Deployable(s.cfg.Store.State(), !authz.IsRestricted(ctx))
+	request := &controlpb.ApplyRequest{
+		Stack: r.GetStack(), Objects: objects, Source: d.GetSource(), Inputs: d.GetInputs(), Plan: true,
 		Prune: true, OnDrift: controlpb.OnDrift_ON_DRIFT_OVERWRITE, Resolve: controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS, UpdateImages: true,
-	})
+	}
+	resp, err := stacks.Apply(ctx, request)
+	if err != nil || r.GetDryRun() {
+		return resp.GetPlan(), err
+	}
+	if !resp.GetPlan().GetUnchanged() {
+		if err := s.recordRunning(ctx, r.GetStack()); err != nil {
+			return nil, err
+		}
+	}
+	request.Plan = false
+	resp, err = stacks.Apply(ctx, request)
 	return resp.GetPlan(), err
+}
+
+// recordRunning stores a stack's manual changes as a revision, so that a rollback of the next deploy brings them back.
+// It writes nothing if that would change an object.
+func (s Server) recordRunning(ctx context.Context, name string) error {
+	running, deployed := definition.Running(s.cfg.Store.State(), name)
+	if !deployed {
+		return nil
+	}
+	request := &controlpb.ApplyRequest{
+		Stack: name, Objects: running.GetObjects(), Source: running.GetSource(), Inputs: running.GetInputs(), Plan: true,
+		OnDrift: controlpb.OnDrift_ON_DRIFT_OVERWRITE,
+	}
+	resp, err := s.Stacks.Apply(ctx, request)
+	isChanged := func(o *controlpb.PlannedObject) bool {
+		return o.GetAction() != stack.Keep && o.GetAction() != stack.Orphan
+	}
+	if onlyRecords := err == nil && !slices.ContainsFunc(resp.GetPlan().GetObjects(), isChanged); !onlyRecords {
+		return nil
+	}
+	md, _ := metadata.FromIncomingContext(ctx)
+	md.Delete(call.RequestIDKey) // the request's ID belongs to the deploy
+	request.Plan = false
+	_, err = s.Stacks.Apply(metadata.NewIncomingContext(ctx, md), request)
+	return err
 }
 
 func (s Server) definition(ctx context.Context, st *state.State, r *controlpb.RestoreStackRequest) (definition.Definition, error) {

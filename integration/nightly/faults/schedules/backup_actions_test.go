@@ -28,6 +28,7 @@ var (
 		forApp("move a volume", 1, deployed, (*owner).move),
 		forApp("add a standby", 2, deployed, (*owner).addStandby),
 		{"bring back a removed stack", 8, func(o *owner) bool { return len(o.restorable()) > 0 }, (*owner).bringBack},
+		{"deploy a removed stack again, and restore its data", 4, func(o *owner) bool { return len(o.restorable()) > 0 }, (*owner).restoreRemoved},
 		{"copy a stack", 2, canCopy, func(o *owner) { o.copyStack(false) }},
 		{"rename a stack", 2, canCopy, func(o *owner) { o.copyStack(true) }},
 		{"import the rows again", 2, func(o *owner) bool { return len(o.damaged()) > 0 }, (*owner).reimport},
@@ -64,8 +65,7 @@ func (o *owner) stop(a *app) {
 
 // resume deploys the current files on a volume that may have older data.
 func (o *owner) resume(a *app) {
-	o.storeSecret(a)
-	o.deploy(a)
+	o.deployOnOlderData(a)
 	o.resetLogin(a)
 }
 

@@ -267,6 +267,12 @@ func (d *databases) current(volume string) (last commit) {
 	return last
 }
 
+// lastRow returns the newest row of any database.
+func (d *databases) lastRow() (row int) {
+	d.locked(func() { row = len(d.parents) - 1 })
+	return row
+}
+
 // contains reports whether the content that ends with a row has an earlier row.
 func (d *databases) contains(last, row int) bool {
 	d.locked(func() {
@@ -275,6 +281,16 @@ func (d *databases) contains(last, row int) bool {
 		}
 	})
 	return last == row
+}
+
+// client returns the password and the release of a running application.
+func (d *databases) client(volume string) (last webClient) {
+	d.locked(func() {
+		for _, c := range d.clients[volume] {
+			last = c
+		}
+	})
+	return last
 }
 
 // status reports whether a volume's database and all of its clients run, and returns the error of a client.

@@ -57,7 +57,11 @@ func (o *owner) loseNode() {
 		} else {
 			o.checkChoice(c.app, o.awaitStart(c, errNotDone))
 		}
-		o.checkLogin(c.app, out.Err)
+		if strings.Contains(out.Out, " from standby:") { // it has no definition, so the owner sets the password instead
+			o.expectWarning(c.app, out.Err)
+		} else {
+			o.checkLogin(c.app, out.Err)
+		}
 		c.app.failedDamage = 0
 		o.awaitRunning(c.app)
 		o.resetLogin(c.app)
@@ -85,8 +89,7 @@ func (o *owner) salvage(a *app) {
 		o.discard(a)
 		return
 	}
-	o.storeSecret(a)
-	o.deploy(a)
+	o.deployOnOlderData(a)
 	o.checkChoice(a, o.dbs.current(a.volume()))
 	a.failedDamage = 0
 	o.resetLogin(a)
@@ -150,8 +153,11 @@ func (o *owner) recoverCluster(status backupStatus) {
 	}
 	o.addNodes()
 	for _, c := range claims {
-		warning := regexp.MustCompile(`volume ` + c.app.volume() + `\b.*` + mismatchWarning).FindString(out.Out + out.Err)
-		o.checkRecovered(c, status.of(c.app).notes, warning)
+		if o.lists("service", c.app.name+"_db") {
+			o.awaitStart(c, errNotDone)
+			o.expectWarning(c.app, status.of(c.app).notes)
+		}
+		o.checkRecovered(c, out.Out+out.Err)
 	}
 	for _, a := range o.apps {
 		switch {
@@ -167,7 +173,7 @@ func (o *owner) recoverCluster(status backupStatus) {
 }
 
 // checkRecovered checks a stack that a restore has created. It deploys the stack if the backup has only its data.
-func (o *owner) checkRecovered(c claim, outputs ...string) {
+func (o *owner) checkRecovered(c claim, restore string) {
 	hasServices := o.lists("service", c.app.name+"_db")
 	if !hasServices {
 		o.storeSecret(c.app)
@@ -176,7 +182,7 @@ func (o *owner) checkRecovered(c claim, outputs ...string) {
 	o.verify(c)
 	o.checkChoice(c.app, o.awaitStart(c, errNotDone))
 	if hasServices {
-		o.checkLogin(c.app, outputs...)
+		o.checkLogin(c.app, restore)
 	}
 }
 

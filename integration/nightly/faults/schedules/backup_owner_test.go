@@ -197,6 +197,26 @@ func (o *owner) awaitRunning(a *app) {
 	})
 }
 
+func (o *owner) deployOnOlderData(a *app) {
+	o.recordLockout(a, func() {
+		o.storeSecret(a)
+		o.deploy(a)
+	})
+}
+
+// recordLockout calls f, and adds to lockedRows if f locks the application out. That includes the rows of the former task
+// during the rollout, because a backup then already has the new password.
+func (o *owner) recordLockout(a *app, f func()) {
+	first := max(len(o.dbs.commits(a.volume()))-1, 0)
+	f()
+	if _, err := o.dbs.status(a.volume()); err == nil {
+		return
+	}
+	for _, c := range o.dbs.commits(a.volume())[first:] {
+		o.lockedRows = append(o.lockedRows, c.Row)
+	}
+}
+
 // resetLogin sets the database's password if the application is locked out, and then takes a backup, as the guide advises.
 func (o *owner) resetLogin(a *app) {
 	if slices.Contains(o.dbs.current(a.volume()).Logins, a.password) {

@@ -30,6 +30,24 @@ func (o *owner) bringBack() {
 	o.resume(a)
 }
 
+// restoreRemoved deploys a removed stack with a new password, and then restores the data from before the removal.
+func (o *owner) restoreRemoved() {
+	a := pick(o.rand, o.restorable())
+	promised, lastRow := a.lastPromise, o.dbs.lastRow()
+	o.create(a)
+	c := o.claim(a, promised)
+	out := o.muster("backup restore --yes --removed %s", a.name)
+	if o.hasFailedMeanwhile(a, out) {
+		return
+	}
+	o.expectSuccess(out)
+	if found := o.awaitStart(c, errPromiseBroken); found.Row > lastRow {
+		o.report(violation(errPromiseBroken, "%s has row %d, which is from after the removal", a.volume(), found.Row))
+	}
+	o.checkRecovered(c, out.Err)
+	o.resume(a)
+}
+
 func canCopy(o *owner) bool {
 	return !o.emptied && len(o.inState(absent)) > 0 && len(o.inState(deployed)) > 0
 }

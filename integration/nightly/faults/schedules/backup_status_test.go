@@ -138,17 +138,45 @@ func (o *owner) checkChoice(a *app, found commit) {
 	}
 }
 
-// checkLogin checks that the application can use its data, unless all outputs have warned that it may not.
-func (o *owner) checkLogin(a *app, outputs ...string) {
+// checkLogin checks that the application can use its data. If it cannot, the owner runs the command that the restore has
+// printed, and afterwards its undo, because the owner's files still have the newer password.
+func (o *owner) checkLogin(a *app, restore string) {
+	if !o.isLockedOut(a) {
+		return
+	}
+	locked, before := o.dbs.current(a.volume()), o.dbs.client(a.volume())
+	advice := regexp.MustCompile(`muster (backup restore --definition-only ` + a.name + ` \w+)`).FindStringSubmatch(restore)
+	if advice == nil {
+		o.report(violation(errLockedOut, "%s has %+v, and no command was printed: %s", a.name, before, restore))
+		return
+	}
+	o.must("%s", advice[1])
+	o.awaitRunning(a)
+	if _, err := o.dbs.status(a.volume()); err != nil {
+		o.report(violation(errLockedOut, "%s: %v", a.name, err))
+	}
+	o.recordLockout(a, func() {
+		o.must("stack rollback %s", a.name)
+		o.awaitRunning(a)
+	})
+	last := o.dbs.current(a.volume())
+	if after := o.dbs.client(a.volume()); after != before || !o.dbs.contains(last.Row, locked.Row) {
+		o.report(violation(errUndoLostRows, "%s had %+v and row %d, and has %+v and row %d", a.name, before, locked.Row, after, last.Row))
+	}
+	o.lockedRows = append(o.lockedRows, locked.Row)
+	o.reach(definitionDeployed)
+}
+
+// isLockedOut reports whether the application cannot use data that it could use at the time of the copy.
+func (o *owner) isLockedOut(a *app) bool {
 	o.awaitRunning(a)
 	_, err := o.dbs.status(a.volume())
-	isSilent := func(out string) bool { return !strings.Contains(out, mismatchWarning) }
-	switch {
-	case err == nil || slices.Contains(o.lockedRows, o.dbs.current(a.volume()).Row):
-	case slices.ContainsFunc(outputs, isSilent):
-		o.report(violation(errLockedOut, "%s: %v", a.name, err))
-	default:
-		o.lockedRows = append(o.lockedRows, o.dbs.current(a.volume()).Row)
-		o.reach(lockoutWarned)
+	return err != nil && !o.failed() && !slices.Contains(o.lockedRows, o.dbs.current(a.volume()).Row)
+}
+
+// expectWarning checks that an output has announced a lockout.
+func (o *owner) expectWarning(a *app, output string) {
+	if o.isLockedOut(a) && !strings.Contains(output, mismatchWarning) {
+		o.report(violation(errLockedOut, "there was no warning for %s", a.name))
 	}
 }

@@ -12,7 +12,7 @@ import (
 // The violations of the backup schedules, by the number of their rule. See doc.go.
 var (
 	errPromiseBroken = errors.New("rule 1: a recovery has not brought back what the status promised")
-	errLockedOut     = errors.New("rule 2: the application cannot use its recovered data, and there was no warning")
+	errLockedOut     = errors.New("rule 2: the application cannot use its recovered data")
 	errFailedChosen  = errors.New("rule 3: a restore has chosen data that failed its test")
 	errUndoLostRows  = errors.New("rule 4: the undo of a restore has not brought back all rows")
 	errNoPromise     = errors.New("rule 5: the status promises nothing for data that was just backed up")
@@ -25,12 +25,13 @@ const (
 	clusterGone     branch = "the destination has no backup of the cluster"
 	testFailed      branch = "a backup fails its test"
 	choiceRequested branch = "a restore requests a choice"
-	lockoutWarned   branch = "a restore warns of a login that no longer works"
 	restoreUndone   branch = "a restore is undone"
+
+	definitionDeployed branch = "the printed command ends a lockout"
 )
 
 var backupBranches = []branch{
-	promiseKept, standbyPromised, nothingPromised, clusterGone, testFailed, choiceRequested, lockoutWarned, restoreUndone,
+	promiseKept, standbyPromised, nothingPromised, clusterGone, testFailed, choiceRequested, definitionDeployed, restoreUndone,
 }
 
 // TestBulkBackupSchedules takes the settings of TestBulkOperatorSchedules.

@@ -7,6 +7,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -29,8 +30,11 @@ func (inv *inventory) awaitsStartup(s *source) bool {
 	set, _ := state.BackupSet(inv.st, s.name)
 	series := s.series(inv.st)
 	isFirst := series.GetStatus() == nil && set.GetMissingIndex() <= series.GetIndex() // a missing backup clears the status
-	if !isNew || !isFirst || inv.hasReceivedData(s) {
+	if !isNew || !isFirst {
 		return false
+	}
+	if inv.hasReceivedData(s) {
+		return inv.now.Sub(created).Abs() < startupTime && inv.awaitsDeploy(s.name)
 	}
 	if volume.On(s.node, s.name).GetStandalone() { // the state has no standalone containers
 		return inv.now.Sub(created).Abs() < startupTime
@@ -52,6 +56,13 @@ func (inv *inventory) hasReceivedData(s *source) bool {
 	isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && v.GetRestore().GetNodeId() == s.node.GetId()
 	hasArrived := v.GetMove().GetPhase() == volume.Done && v.GetMove().GetTarget() == s.node.GetId()
 	return isRestored || hasArrived
+}
+
+// awaitsDeploy reports whether a restore has created a stack's volume that no service mounts yet. A backup would have no
+// definition, and the deploy usually follows within seconds.
+func (inv *inventory) awaitsDeploy(name string) bool {
+	v, _ := inv.st.Volume(name)
+	return v.GetRestore().GetCreates() && stack.Of(v.GetSpec()) != "" && len(inv.st.VolumeUsers()[name]) == 0
 }
 
 func hasStarted(t *clusterpb.Task, n *clusterpb.Node, now time.Time) bool {

@@ -65,7 +65,8 @@ func (o *owner) stop(a *app) {
 
 // resume deploys the current files on a volume that may have older data.
 func (o *owner) resume(a *app) {
-	o.deployOnOlderData(a)
+	o.storeSecret(a)
+	o.deploy(a)
 	o.resetLogin(a)
 }
 

@@ -89,7 +89,8 @@ func (o *owner) salvage(a *app) {
 		o.discard(a)
 		return
 	}
-	o.deployOnOlderData(a)
+	o.storeSecret(a)
+	o.deploy(a)
 	o.checkChoice(a, o.dbs.current(a.volume()))
 	a.failedDamage = 0
 	o.resetLogin(a)

@@ -197,13 +197,6 @@ func (o *owner) awaitRunning(a *app) {
 	})
 }
 
-func (o *owner) deployOnOlderData(a *app) {
-	o.recordLockout(a, func() {
-		o.storeSecret(a)
-		o.deploy(a)
-	})
-}
-
 // recordLockout calls f, and adds to lockedRows if f locks the application out. That includes the rows of the former task
 // during the rollout, because a backup then already has the new password.
 func (o *owner) recordLockout(a *app, f func()) {

@@ -30,7 +30,7 @@ func newAddCommand(env *command.Env) *cobra.Command {
 		Use:   "add [OPTIONS] NAME",
 		Short: "Add a receiver of notifications",
 		Long: "Add a receiver, which is notified when a finding starts and when it ends. The URL is stored encrypted and is never shown. " +
-			"Check it with \"muster notify test\".",
+			"Check it with \"muster notify test\".\n\nThe URL for mail is smtp://USER:PASSWORD@HOST?from=ADDRESS&to=ADDRESS",
 		Args: command.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			spec.Name = args[0]
@@ -49,7 +49,7 @@ func newAddCommand(env *command.Env) *cobra.Command {
 		},
 	}
 	fs := cmd.Flags()
-	fs.StringVar(&urlFlag, "url", "", "http or https URL to post to, or smtp://USER:PASSWORD@HOST?from=ADDRESS&to=ADDRESS")
+	fs.StringVar(&urlFlag, "url", "", "http or https URL to post to, or the smtp URL of a mail server")
 	fs.StringVar(&urlFile, "url-file", "", "read the URL from a file, or from standard input with -")
 	format := flags.Var(fs, "format", "", "json, slack, ntfy, discord, telegram or email", formats, flags.Into(&spec.Format))
 	flags.Default(format, "that of a well-known host or an SMTP URL, otherwise json")

@@ -118,7 +118,7 @@ func TestSavedStateMatchesInMemoryState(t *testing.T) {
 		if diff := cmp.Diff(h, restoreDesired("n1", saved), cmp.AllowUnexported(desiredState{}, service{}, peer{}), cmpopts.IgnoreFields(desiredState{}, "index", "endpointsIndex", "meshDigest"),
 			cmp.Transformer("services", sharded.Map[*service].Values), cmp.Transformer("virtual", sharded.Map[ingress.Service].Values),
 			cmp.Transformer("hosts", sharded.Map[*dispatchpb.MeshHost].Values),
-			cmpopts.EquateComparable(netip.Addr{}), protocmp.Transform()); diff != "" {
+			cmpopts.EquateComparable(netip.Addr{}, routeCounts{}), protocmp.Transform()); diff != "" {
 			t.Errorf("after message %d (-in memory +restored):\n%s", i, diff)
 		}
 	}

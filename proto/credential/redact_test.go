@@ -22,8 +22,8 @@ var sensitiveName = regexp.MustCompile(`(auth|secret|passw|token|credential|priv
 // safeFields matches the fields that have sensitive names but are safe to show. These fields are page tokens, a
 // node's WireGuard public key, the secret of the public OIDC client, and the name of a secret in a backup schedule,
 // a route or the ACME settings. So are the URLs and header names of a route's forward authentication; a URL cannot
-// have a password. Join tokens are also safe in responses that exist to return them.
-var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|ACME\.eab_secret|ACMEDNS\.secret|Route\.(secret|basic_auth|forward_auth|auth_headers|auth_signin)|OIDC\.client_secret)$`)
+// have a password. Join tokens are also safe in responses that exist to return them. An author is a user's name.
+var safeFields = regexp.MustCompile(`^control\.v1\.(\w*JoinToken\w*\.\w*token\w*|List\w*\.(next_)?page_token)$|^cluster\.v1\.(NodeDescription\.wireguard_key|BackupSpec\.s3_secret|ACME\.eab_secret|ACMEDNS\.secret|Route\.(secret|basic_auth|forward_auth|auth_headers|auth_signin)|OIDC\.client_secret|(StackRevision|DeployResult)\.author)$`)
 
 // TestEverySecretIsMarked fails if a field of an object or of a control API response is named like
 // a secret but is not redacted.

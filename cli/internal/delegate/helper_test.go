@@ -260,12 +260,27 @@ func (imageHolds) HoldImages(_ *standalonepb.HoldImagesRequest, stream grpc.Serv
 	return stream.Send(&standalonepb.HoldImagesResponse{})
 }
 
+// noStacks is the stack service of an empty cluster.
+type noStacks struct {
+	controlpb.UnimplementedStackServiceServer
+}
+
+func (noStacks) GetStack(context.Context, *controlpb.GetStackRequest) (*controlpb.GetStackResponse, error) {
+	return nil, errdefs.ErrNotFound
+}
+
+// registerBuildServices registers what a deploy needs up to its build.
+func registerBuildServices(r grpc.ServiceRegistrar) {
+	standalonepb.RegisterImageHoldServiceServer(r, imageHolds{})
+	controlpb.RegisterStackServiceServer(r, noStacks{})
+}
+
 func TestDeployStopsWhenTheBuildFails(t *testing.T) {
 	installHelpers(t, echoArgs+"; cat; exit 3")
 	const file = "services: {web: {build: .}}\n"
-	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { standalonepb.RegisterImageHoldServiceServer(r, imageHolds{}) })
+	daemon := clitest.Serve(t, registerBuildServices)
 	r := daemon.RunWith(t, file, "stack", "deploy", "--build", "-c", "-", "--profile", "a", "Shop")
-	want := "Using standard input; profiles: a\nmuster-compose compose --project-name shop --file - --profile a build\n" + file +
+	want := "Using standard input; profiles: a\nBuilding shop-web\nmuster-compose compose --project-name shop --file - --profile a build\n" + file +
 		"muster: the build failed; the stack was not changed\n"
 	if r != (clitest.Result{Err: want, Status: 1}) {
 		t.Errorf("%+v, want status 1 and %q", r, want)
@@ -284,7 +299,7 @@ func TestDeployBuildsTheFilesThatTheProjectSelects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { standalonepb.RegisterImageHoldServiceServer(r, imageHolds{}) })
+	daemon := clitest.Serve(t, registerBuildServices)
 	got := strings.ReplaceAll(daemon.RunWith(t, "", "stack", "deploy", "--build").Err, dir+"/", "")
 	if want := "--project-name shop --file compose.yaml --file prod.yaml --env-file prod.env --profile a build"; !strings.Contains(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -292,7 +307,7 @@ func TestDeployBuildsTheFilesThatTheProjectSelects(t *testing.T) {
 }
 
 func TestQuietDeployShowsOnlyAFailedBuild(t *testing.T) {
-	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) { standalonepb.RegisterImageHoldServiceServer(r, imageHolds{}) })
+	daemon := clitest.Serve(t, registerBuildServices)
 	for status, shown := range map[string]bool{"0": false, "3": true} {
 		installHelpers(t, "echo step one; echo step two >&2; exit "+status)
 		r := daemon.RunWith(t, "services: {web: {build: .}}\n", "stack", "deploy", "--build", "--quiet", "-c", "-", "shop")
@@ -314,7 +329,7 @@ func (noCluster) CheckAccess(context.Context, *accesspb.CheckAccessRequest) (*ac
 func TestDeployThatCannotSucceedBuildsNothing(t *testing.T) {
 	installHelpers(t, echoArgs)
 	daemon := clitest.Serve(t, func(r grpc.ServiceRegistrar) {
-		standalonepb.RegisterImageHoldServiceServer(r, imageHolds{})
+		registerBuildServices(r)
 		accesspb.RegisterUserServiceServer(r, noCluster{})
 	})
 	r := daemon.RunWith(t, "services: {web: {build: .}}\n", "stack", "deploy", "--build", "-c", "-", "shop")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,6 +22,28 @@ type lazyConn struct {
 
 	mu   sync.Mutex
 	conn *grpc.ClientConn
+	// hasSucceeded is set once a unary call through Env.Control has.
+	hasSucceeded atomic.Bool
+}
+
+// watchedConn records the success of a call.
+type watchedConn struct {
+	*grpc.ClientConn
+	hasSucceeded *atomic.Bool
+}
+
+// Invoke implements grpc.ClientConnInterface.
+func (c watchedConn) Invoke(ctx context.Context, method string, request, response any, options ...grpc.CallOption) error {
+	err := c.ClientConn.Invoke(ctx, method, request, response, options...)
+	if err == nil {
+		c.hasSucceeded.Store(true)
+	}
+	return err
+}
+
+func (l *lazyConn) dialControl() (grpc.ClientConnInterface, error) {
+	conn, err := l.dial()
+	return watchedConn{conn, &l.hasSucceeded}, err
 }
 
 // dial returns the connection, creating it unless an earlier call succeeded.
@@ -65,7 +88,9 @@ func (l *lazyConn) close() error {
 		defer cancel()
 		// After an error, the next command tries again.
 		_ = sshcontext.Refresh(ctx, l.conn, l.env.Contexts(), &c)
-		_ = tcpcontext.Refresh(ctx, l.conn, l.env.Contexts(), c)
+		if l.hasSucceeded.Load() { // a rejected credential would get a second record in the audit log
+			_ = tcpcontext.Refresh(ctx, l.conn, l.env.Contexts(), c)
+		}
 	}
 	return l.conn.Close()
 }

@@ -128,7 +128,7 @@ func NewEnv(in io.Reader, out, err *os.File, version string) (env *Env, closeCon
 	}
 	env.sudoPassword = (&sudoPasswords{env: env, visible: term.IsTerminal(int(err.Fd())), terminal: "/dev/tty"}).get
 	lazy := &lazyConn{env: env}
-	env.Control = func() (grpc.ClientConnInterface, error) { return lazy.dial() }
+	env.Control = lazy.dialControl
 	env.Images = func() (controlpb.ImageServiceClient, error) {
 		conn, err := lazy.dial()
 		return controlpb.NewImageServiceClient(conn), err

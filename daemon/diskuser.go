@@ -20,7 +20,8 @@ func (r *runtime) largestDiskUser(ctx context.Context, dir string) string {
 		systempb.Kind_KIND_CONTAINER: r.cfg.containerdDir(), systempb.Kind_KIND_VOLUME: volumes.Dir(r.cfg.StateDir), systempb.Kind_KIND_LOG: tasklog.Dir(r.cfg.StateDir),
 	} {
 		if kindDir != "" && diskspace.OnSameDevice(kindDir, dir) {
-			_ = r.disk().MeasureItems(&systempb.MeasureItemsRequest{Kind: kind}, found) // the other kinds may still have the answer
+			// After an error, the other kinds may still have the answer.
+			_ = r.disk().MeasureItems(&systempb.MeasureItemsRequest{Kind: kind}, found) //nolint:contextcheck // the stream has the context
 		}
 	}
 	return describeDiskUser(found.item, func(id string) string { return r.victim(ctx, id).String() })

@@ -22,7 +22,6 @@ import (
 	"github.com/muster/muster/manager/api/network"
 	"github.com/muster/muster/manager/api/node"
 	"github.com/muster/muster/manager/api/service"
-	serviceapi "github.com/muster/muster/manager/api/service"
 	stackapi "github.com/muster/muster/manager/api/stack"
 	"github.com/muster/muster/manager/api/system"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -196,7 +195,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	controlpb.RegisterReceiverServiceServer(s, m.notifier)
 	whypb.RegisterSilenceServiceServer(s, silences.Server{Store: m.cfg.Store})
 	controlpb.RegisterRestoreServiceServer(s, restore.Server{Restorer: m.restores, Stacks: stackapi.Server{
-		Store: store, Images: m.cfg.Images, Preview: preview, Findings: serviceWarnings, Listeners: serviceapi.ListenerCheck{Node: m.cfg.Node},
+		Store: store, Images: m.cfg.Images, Preview: preview, Findings: serviceWarnings, Listeners: service.ListenerCheck{Node: m.cfg.Node},
 	}})
 	controlpb.RegisterRouteServiceServer(s, &routeapi.Server{Store: m.cfg.Store, LowWaterMark: m.dispatcher.LowWaterMark})
 	routestatspb.RegisterRouteStatsServiceServer(s, &routeapi.StatsServer{Store: m.cfg.Store, Nodes: m.proxies})

@@ -74,11 +74,11 @@ func isNewer(images []*controlpb.LocalImage, name, than string) bool {
 }
 
 // mayWriteImage returns true if the daemon has no roles, or the check fails. The build then reports any denial.
-func mayWriteImage(ctx context.Context, env *command.Env, image string) bool {
+func mayWriteImage(ctx context.Context, env *command.Env, name string) bool {
 	users, err := command.Client(env, accesspb.NewUserServiceClient)()
 	if err != nil {
 		return true
 	}
-	r, err := users.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "write", Kind: "image", Name: image})
+	r, err := users.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "write", Kind: "image", Name: name})
 	return err != nil || r.GetAllowed()
 }

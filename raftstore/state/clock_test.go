@@ -32,7 +32,7 @@ var unshiftedTimes = []string{
 	"node.description.findings.silence.created_at", "node.description.findings.silence.ends_at", // never set
 	"receiver.queue.finding.silence.created_at", "receiver.queue.finding.silence.ends_at", // likewise
 	"receiver.status.last_success_at", "receiver.status.failing_since", "receiver.queue.finding.started_at", "receiver.queue.ended_at",
-	"receiver.queue.deploy.started_at", // identifies a revision
+	"receiver.queue.deploy.started_at",                                                                             // identifies a revision
 	"host.certificate.not_before", "host.certificate.not_after", "host.spares.not_before", "host.spares.not_after", // fixed by the certificate
 	"host.certificate.renew_at", "host.spares.renew_at", // by the CA's clock
 	"network.created_at", "network.updated_at",

@@ -29,8 +29,8 @@ type fileSource struct {
 	volume, backup, path string
 }
 
-func (s *fileSource) addFlag(fs *pflag.FlagSet) {
-	flags.Var(fs, "backup", "", "name or ID of the backup (default the newest, unless it is doubtful)", flags.Name, flags.Into(&s.backup))
+func (s *fileSource) addFlag(set *pflag.FlagSet) {
+	flags.Var(set, "backup", "", "name or ID of the backup (default the newest, unless it is doubtful)", flags.Name, flags.Into(&s.backup))
 }
 
 // resolve completes the source from the arguments. Without --backup, it selects the backup that a restore would use.

@@ -71,7 +71,7 @@ func (n *Notifier) post(ctx context.Context, r *clusterpb.Receiver, format clust
 func (n *Notifier) do(request *http.Request) (*http.Response, error) {
 	request.Header.Set("User-Agent", "muster")
 	client := http.Client{Transport: n.transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	return client.Do(request)
+	return client.Do(request) //nolint:gosec // an admin has chosen the URL
 }
 
 // statusError is the HTTP status with which a receiver has rejected a message.

@@ -115,7 +115,7 @@ func (d Definition) encrypt(key []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, compressed.Bytes(), nil)), nil
+	return base64.RawURLEncoding.EncodeToString(aead.Seal(nil, nil, compressed.Bytes(), nil)), nil //nolint:gosec // the cipher generates the nonce
 }
 
 // In decrypts the definition in a backup with one of the keys. It returns NotFound if there is none.

@@ -36,13 +36,13 @@ type subject struct {
 }
 
 // subjectsOf returns the subjects among the series of a set.
-func subjectsOf(st *state.State, set *clusterpb.BackupSet, policy *clusterpb.VolumeProtection) (subjects []subject) {
+func subjectsOf(st *state.State, set *clusterpb.BackupSet, protection *clusterpb.VolumeProtection) (subjects []subject) {
 	if v, _ := st.Volume(set.GetName()); v.GetRemoved() {
 		return nil
 	}
 	for _, c := range state.VolumeCopies(st, set.GetName()) {
 		if series := state.BackupSeriesOf(set, c); series.GetStatus().GetLastSuccess() != nil {
-			subjects = append(subjects, subject{set.GetName(), series, policy, set.GetLocation()})
+			subjects = append(subjects, subject{set.GetName(), series, protection, set.GetLocation()})
 		}
 	}
 	return subjects
@@ -56,8 +56,8 @@ func allSubjects(st *state.State) (subjects []subject) {
 	policies := sync.OnceValue(func() map[string]*clusterpb.VolumeProtection { return state.VolumeProtections(st) })
 	hasResult := func(series *clusterpb.BackupSeries) bool { return series.GetTest() != nil }
 	for set := range state.BackupSets(st) {
-		if policy := policies()[set.GetName()]; policy.GetBackupTest() || slices.ContainsFunc(set.GetSeries(), hasResult) {
-			subjects = append(subjects, subjectsOf(st, set, policy)...)
+		if protection := policies()[set.GetName()]; protection.GetBackupTest() || slices.ContainsFunc(set.GetSeries(), hasResult) {
+			subjects = append(subjects, subjectsOf(st, set, protection)...)
 		}
 	}
 	return subjects

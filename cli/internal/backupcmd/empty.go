@@ -17,5 +17,5 @@ func isLostCache(v *controlpb.VolumeView) bool {
 func (r *restorer) planEmpty(name string) step {
 	fmt.Fprintf(r.env.Out, "\nStart %s empty: its backups are off. If its node returns, the old copy is kept.\n"+
 		"If another tool has its data, first run \"muster volume update --backup external %[1]s\".\n\n", command.Printable(name))
-	return step{name: name, empty: true}
+	return step{name: name, empty: true, lost: true}
 }

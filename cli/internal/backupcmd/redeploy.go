@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,6 +65,9 @@ func (t *transfer) finishStack(ctx context.Context, restored []*controlpb.Restor
 	resp, err := t.restores.RestoreStack(ctx, r)
 	if err != nil && deploys {
 		t.printUndo(restored, nil)
+		if ctx.Err() != nil {
+			return errors.Join(ctx.Err(), t.remainingDeploy(false))
+		}
 		return fmt.Errorf(`the data is restored, but stack %s is not deployed: %w; remove the cause, and run "muster stack deploy %[1]s"`, t.into, err)
 	}
 	var undoDeploy []string

@@ -13,7 +13,6 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/backupprogress"
-	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
 	"github.com/muster/muster/convert/human"
@@ -54,6 +53,7 @@ type step struct {
 	undo     *undo.Guide
 	// empty is true if the volume continues without data.
 	empty bool
+	lost  bool
 }
 
 // optionsHint returns a suffix for a message of the leader that suggests an option of a lower-level command.
@@ -111,18 +111,24 @@ func (r *restorer) restore(ctx context.Context, selected []*controlpb.VolumeView
 	return errors.Join(r.executeAll(ctx, steps), unrecoverable)
 }
 
-func (r *restorer) executeAll(ctx context.Context, steps []step) (err error) {
+func (r *restorer) executeAll(ctx context.Context, steps []step) error {
+	if err := r.checkSnapshots(ctx, steps); err != nil {
+		return err
+	}
 	switch {
 	case r.dryRun:
 		return nil
 	case !r.yes && !r.env.Confirmed(ctx, "Restore?"):
 		return errNotConfirmed
 	}
+	var ops []*operation
 	for _, s := range steps {
-		err = errors.Join(err, r.execute(ctx, s))
-		s.undo.Print(ctx)
+		ops = append(ops, r.operationOf(s))
 	}
-	if err != nil {
+	if len(ops) == 1 { // the user's own command repeats it
+		ops[0].retry = ""
+	}
+	if err := r.runAll(ctx, ops); err != nil {
 		return err
 	}
 	for _, s := range steps {
@@ -151,7 +157,7 @@ func selectVolumes(all []*controlpb.VolumeView, target string) []*controlpb.Volu
 
 // plan shows a volume's copies, and selects one.
 func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref string) (s step, err error) {
-	s.name = name
+	s.name, s.lost = name, v != nil && rank.IsLost(v)
 	backups, unlisted := backupprogress.List(ctx, r.env, name)
 	snapshots, errSnapshots := r.volumes.ListVolumeSnapshots(ctx, &nodepb.ListVolumeSnapshotsRequest{Name: name, Node: r.snapshotNode(v)})
 	if v != nil && v.GetBackup().GetLastSuccess() == nil { // there may be no destination
@@ -253,36 +259,61 @@ func (r *restorer) preview(ctx context.Context, s step) (step, error) {
 	return s, nil
 }
 
-func (r *restorer) execute(ctx context.Context, s step) error {
+// checkSnapshots keeps a snapshot from being rejected after the restore of another volume has started.
+func (r *restorer) checkSnapshots(ctx context.Context, steps []step) error {
+	for _, s := range steps {
+		if s.Kind != rank.Snapshot || s.lost || len(steps) == 1 {
+			continue
+		}
+		if err := r.checkSnapshotRestore(ctx, s.Group); err != nil {
+			return fmt.Errorf("cannot restore %s: %w", s.name, err)
+		}
+	}
+	return nil
+}
+
+func (r *restorer) operationOf(s step) *operation {
+	op := &operation{volumes: s.Group, undo: s.undo, independent: s.lost}
+	op.start = func(ctx context.Context) (ticket, error) { return r.start(ctx, s) }
+	if len(op.volumes) == 0 {
+		op.volumes = []string{s.name}
+	}
+	words := []string{"muster backup restore"}
+	if r.lostOnly {
+		words = append(words, "--lost")
+	}
+	if r.node != "" {
+		words = append(words, "--node", r.node)
+	}
+	words = append(words, s.name, cmp.Or(fmt.Sprintf("%.12s", s.ID), s.Label))
+	if s.empty {
+		words = []string{"muster volume choose --empty", s.name}
+	}
+	op.retry = `run "` + strings.Join(words, " ") + `"`
+	return op
+}
+
+func (r *restorer) start(ctx context.Context, s step) (ticket, error) {
 	if err := r.checkStillLost(ctx, s); err != nil {
-		return err
+		return ticket{}, err
 	}
 	if s.empty {
 		_, err := r.volumes.ChooseVolumeCopy(ctx, &controlpb.ChooseVolumeCopyRequest{Name: s.name, Empty: true})
-		return err
+		return ticket{}, err
 	}
 	switch s.Kind {
 	case rank.Standby:
 		started, err := sendIfLost(r.lostOnly, func(ifLost bool) (*controlpb.StartFailoverResponse, error) {
 			return r.failovers.StartFailover(ctx, &controlpb.StartFailoverRequest{Names: s.Group, IfLost: ifLost})
 		})
-		if err != nil {
-			return err
-		}
-		return volumewatch.AwaitMove(ctx, r.env, s.name, started.GetMoveId(), false)
+		return ticket{moveID: started.GetMoveId()}, err
 	case rank.Snapshot:
 		started, err := r.volumes.RestoreVolumeSnapshot(ctx, &nodepb.RestoreVolumeSnapshotRequest{Node: s.NodeID, Snapshot: s.ID, Volumes: s.Group})
-		if started.GetRestoreId() == "" {
-			return err
-		}
-		return restorewatch.Follow(ctx, r.env, started.GetRestoreId(), false)
+		return ticket{restoreID: started.GetRestoreId()}, err
 	case rank.Backup:
 	}
 	started, err := sendIfLost(r.lostOnly, func(ifLost bool) (*controlpb.StartRestoreResponse, error) {
 		return r.restores.StartRestore(ctx, &controlpb.StartRestoreRequest{Name: s.name, Backup: s.ID, Node: s.NodeID, Force: true, IfLost: ifLost})
 	})
-	if len(started.GetVolumes()) == 0 {
-		return err
-	}
-	return restorewatch.Follow(ctx, r.env, started.GetVolumes()[0].GetRestore().GetId(), false)
+	return ticketOf(started), err
 }

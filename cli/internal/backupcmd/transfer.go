@@ -1,6 +1,7 @@
 package backupcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -233,18 +234,23 @@ func (t *transfer) execute(ctx context.Context, deploys bool) error {
 		return err
 	}
 	t.keepsVolumes = len(volumesOf(existing, t.into)) > 0
-	var restored []*controlpb.RestoreView
+	var ops []*operation
 	for _, c := range t.captures {
-		started, err := t.restores.StartRestore(ctx, c.request)
-		if len(started.GetVolumes()) > 0 {
-			err = restorewatch.Follow(ctx, t.env, started.GetVolumes()[0].GetRestore().GetId(), false)
+		ops = append(ops, t.operationOf(c, deploys))
+	}
+	err = t.runAll(ctx, ops)
+	var restored []*controlpb.RestoreView
+	for i, c := range t.captures {
+		if ops[i].started {
+			restored = append(restored, c.volumes...)
 		}
-		c.undo.Print(ctx)
-		if err != nil {
-			t.printUndo(restored, nil)
-			return err
+	}
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		t.printUndo(restored, nil)
+		if deploys {
+			err = errors.Join(err, t.remainingDeploy(hasFailed(ops)))
 		}
-		restored = append(restored, c.volumes...)
+		return err
 	}
 	err = t.finishStack(ctx, restored, deploys)
 	for _, v := range restored {
@@ -257,4 +263,50 @@ func (t *transfer) execute(ctx context.Context, deploys bool) error {
 func (t *transfer) newest() capture {
 	at := func(c capture) time.Time { return c.volumes[0].GetRestore().GetCapturedAt().AsTime() }
 	return slices.MaxFunc(t.captures, func(a, b capture) int { return at(a).Compare(at(b)) })
+}
+
+func (t *transfer) operationOf(c capture, deploys bool) *operation {
+	op := &operation{undo: c.undo, retry: t.repetition(deploys)}
+	op.start = func(ctx context.Context) (ticket, error) {
+		started, err := t.restores.StartRestore(ctx, c.request)
+		return ticketOf(started), err
+	}
+	for _, v := range c.volumes {
+		op.volumes = append(op.volumes, v.GetName())
+	}
+	return op
+}
+
+// repetition tells the user how to restore the same backups again. It has the options that the first attempt has implied,
+// because the volumes that it has created change the meaning of the command.
+func (t *transfer) repetition(deploys bool) string {
+	var options, backups []string
+	if t.into != t.from {
+		options = append(options, "--to", t.into)
+	}
+	if t.node != "" {
+		options = append(options, "--node", t.node)
+	}
+	if t.earlier || t.revives {
+		options = append(options, "--removed")
+	}
+	if deploys {
+		options = append(options, "--redeploy")
+	}
+	for _, c := range t.captures {
+		backups = append(backups, fmt.Sprintf("%.8s", c.request.GetBackup()))
+	}
+	if t.foreign != nil { // the options that open the source are not known here
+		return "repeat this command"
+	}
+	return fmt.Sprintf(`run "muster backup restore %s"`, strings.Join(append(options, t.from, strings.Join(backups, ",")), " "))
+}
+
+// remainingDeploy returns an error with the commands that deploy the stack after an unfinished restore.
+func (t *transfer) remainingDeploy(restoresAgain bool) error {
+	remedy := fmt.Sprintf(`run "muster backup restore --definition-only %s %.8s"`, t.into, t.stackRequest().GetBackup())
+	if restoresAgain || t.foreign != nil {
+		remedy = t.repetition(true)
+	}
+	return fmt.Errorf(`stack %s is not deployed from its backup: wait for the data with "muster backup restore --status", and then %s`, t.into, remedy)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/internal/task/order"
+	"github.com/muster/muster/internal/volume/restart"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -58,7 +59,7 @@ func (s *Server) MoveVolumes(ctx context.Context, r *controlpb.MoveVolumesReques
 			}
 			return state.StartVolumeMove(names, &clusterpb.VolumeMove{
 				Id: id.New(), Source: m.source.GetId(), SourceAddr: m.source.GetDescription().GetControlAddr(), Target: m.target.GetId(), MaxDowntime: downtime,
-			}), cmp.Or(s.checkServices(m), m.checkRestarts("move"))
+			}), cmp.Or(s.checkServices(m), m.checkRestarts("move", m.unmetDependency))
 		},
 		Answer: func(st *state.State, name string) (*controlpb.MoveVolumesResponse, error) {
 			v, _ := st.Volume(name)
@@ -181,16 +182,43 @@ func (s *Server) checkServices(m *move) error {
 // CheckRestarts returns FailedPrecondition if a running task that uses one of the volumes would not be replaced after it
 // was stopped for a restore.
 func CheckRestarts(st *state.State, names []string) (err error) {
+	obstacle := func(svc *clusterpb.Service, t *clusterpb.Task) string {
+		if !lifecycle.Serving(t) {
+			return ""
+		}
+		return restart.Obstacle(svc.GetSpec(), st.ServiceByName)
+	}
 	for n := range st.Nodes() {
 		if m := (&move{state: st, names: names, source: n}); !lifecycle.Down(n) {
-			err = cmp.Or(err, m.checkRestarts("restore"))
+			err = cmp.Or(err, m.checkRestarts("restore", obstacle))
 		}
 	}
 	return err
 }
 
-// checkRestarts rejects stopping a task whose replacement could not start on any node.
-func (m *move) checkRestarts(operation string) error {
+// RestartWarnings names the serving tasks that would wait for a dependency after a restore of the volumes.
+func RestartWarnings(st *state.State, names []string) (warnings []string) {
+	tasks := state.VolumeTasks(st)
+	for _, name := range names {
+		for _, t := range tasks[name] {
+			svc, _ := st.Service(t.GetServiceId())
+			n, _ := st.Node(t.GetNodeId())
+			if reason := order.ForMove(svc.GetSpec(), st); reason != "" && lifecycle.TakesConnections(t, n) {
+				warnings = append(warnings, fmt.Sprintf("task %s serves now, but after the restore it may be %s", pod.ShortName(t), reason))
+			}
+		}
+	}
+	slices.Sort(warnings)
+	return slices.Compact(warnings)
+}
+
+func (m *move) unmetDependency(svc *clusterpb.Service, _ *clusterpb.Task) string {
+	return order.ForMove(svc.GetSpec(), m.state)
+}
+
+// checkRestarts rejects stopping a task whose replacement could not start on any node. awaited describes the dependency
+// that forbids it, or returns "".
+func (m *move) checkRestarts(operation string, awaited func(*clusterpb.Service, *clusterpb.Task) string) error {
 	for t := range m.state.TasksOn(m.source.GetId()) {
 		names := spec.VolumesOf(t, m.source)
 		if !lifecycle.Wanted(t) || !slices.ContainsFunc(names, m.has) {
@@ -200,7 +228,7 @@ func (m *move) checkRestarts(operation string) error {
 		if kubepod.IsBare(svc) {
 			return errtext.Preconditionf("service %s is a bare Pod, which could not start again after the %s: delete the Pod first", t.GetServiceName(), operation)
 		}
-		if reason := order.ForMove(svc.GetSpec(), m.state); reason != "" {
+		if reason := awaited(svc, t); reason != "" {
 			return errtext.Preconditionf("task %s could not start again after the %s: it would be %s", pod.ShortName(t), operation, reason)
 		}
 		for _, name := range names {

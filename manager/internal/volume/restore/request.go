@@ -102,6 +102,9 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 		items = append(items, item)
 		losses = append(losses, lossesOf(st, name, target)...)
 	}
+	if len(losses) > 0 { // a warning alone needs no confirmation
+		losses = append(losses, volumeapi.RestartWarnings(st, names)...)
+	}
 	return state.PutVolumeRestores(items...), losses, volumeapi.CheckRestarts(st, names)
 }
 

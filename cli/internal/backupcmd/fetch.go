@@ -36,9 +36,9 @@ func newFetchCommand(env *command.Env) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			download := func(w io.Writer) error {
 				if err := source.resolve(cmd.Context(), env, args); err != nil {
-					return err
+					return source.explain(cmd.Context(), env, err)
 				}
-				return source.download(cmd.Context(), env, w)
+				return source.explain(cmd.Context(), env, source.download(cmd.Context(), env, w))
 			}
 			if output == "-" || force {
 				return command.WriteArchive(env, output, download)

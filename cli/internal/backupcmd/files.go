@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
@@ -17,10 +18,13 @@ import (
 	"github.com/muster/muster/cli/internal/backupprogress"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
+	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/internal/volume/rank"
 	backuppb "github.com/muster/muster/proto/backup/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -69,6 +73,33 @@ func (s *fileSource) resolve(ctx context.Context, env *command.Env, args []strin
 	return nil
 }
 
+// explain replaces the error for a stack's name with a list of its volumes, because those of a project's paths have
+// names that a user cannot guess. A scoped user's request for an unknown volume is denied.
+func (s *fileSource) explain(ctx context.Context, env *command.Env, cause error) error {
+	if !errdefs.IsNotFound(cause) && !errdefs.IsPermissionDenied(cause) {
+		return cause
+	}
+	conn, err := env.Control()
+	if err != nil {
+		return cause
+	}
+	existing, err := client.ListVolumes(ctx, controlpb.NewVolumeServiceClient(conn))
+	inv := localInventory(ctx, env, existing)
+	members := inv.members(s.volume)
+	if _, isVolume := inv[s.volume]; err != nil || isVolume || len(members) == 0 {
+		return cause
+	}
+	var names []string
+	for _, v := range members {
+		name := v.name
+		if v.path != "" {
+			name += " (" + project.Display(v.path) + ")"
+		}
+		names = append(names, name)
+	}
+	return errdefs.ErrNotFound.WithMessage(command.Printable(s.volume + " is a stack, so specify one of its volumes: " + strings.Join(names, ", ")))
+}
+
 func newFilesCommand(env *command.Env) *cobra.Command {
 	var (
 		source    fileSource
@@ -98,9 +129,10 @@ func newFilesCommand(env *command.Env) *cobra.Command {
 		},
 		Find: func(ctx context.Context, env *command.Env, args []string, _ filter.Values) ([]*nodepb.BackupFile, error) {
 			if err := source.resolve(ctx, env, args); err != nil {
-				return nil, err
+				return nil, source.explain(ctx, env, err)
 			}
-			return source.list(ctx, env, recursive)
+			files, err := source.list(ctx, env, recursive)
+			return files, source.explain(ctx, env, err)
 		},
 		Compare: func(a, b *nodepb.BackupFile) int { return cmp.Compare(a.GetPath(), b.GetPath()) },
 		Rows:    noun.Each(fileRow),

@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protodelim"
 
+	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/backupprogress"
 	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/internal/volume/repokey"
@@ -70,12 +71,12 @@ func (inv inventory) members(target string) (members []sourceVolume) {
 }
 
 // localInventory ignores an error in the list of backups, because standbys and snapshots need no destination.
-func (r *restorer) localInventory(ctx context.Context, existing []*controlpb.VolumeView) inventory {
+func localInventory(ctx context.Context, env *command.Env, existing []*controlpb.VolumeView) inventory {
 	inv := make(inventory)
 	for _, v := range existing {
 		inv.addVolume(v.GetVolume())
 	}
-	backups, _ := backupprogress.List(ctx, r.env, "")
+	backups, _ := backupprogress.List(ctx, env, "")
 	for _, b := range backups {
 		named := sourceVolume{name: b.GetName(), stack: b.GetStack(), path: project.PathOf(b.GetBackup().GetVolumeSpec())}
 		inv.addBackup(named, b.GetBackup().GetAt().AsTime())

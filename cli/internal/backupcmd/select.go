@@ -41,7 +41,7 @@ func (r *restorer) run(ctx context.Context, target, ref string) error {
 }
 
 func (r *restorer) restoreLocal(ctx context.Context, all []*controlpb.VolumeView, target, ref string) error {
-	inv := r.localInventory(ctx, all)
+	inv := localInventory(ctx, r.env, all)
 	t, err := r.newTransfer(ctx, inv, target, r.isDeployed(ctx, target))
 	if err != nil {
 		return err

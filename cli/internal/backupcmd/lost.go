@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -36,16 +37,49 @@ func (r *restorer) recoverLost(ctx context.Context, target, ref string) error {
 		case err != nil:
 			return cmp.Or(failure, err)
 		case len(lost) == 0:
+			if err := r.checkAdopted(ctx, target); err != nil {
+				return err
+			}
 			fmt.Fprintf(r.env.Out, "No volume of %s is lost: there is nothing to restore.\n", command.Printable(target))
 			return nil
 		case failure != nil && len(lost) >= attempted:
 			return failure
 		}
 		attempted = len(lost)
-		if failure = r.restore(ctx, lost, target, ref); failure == nil || errors.Is(failure, errNotConfirmed) {
+		switch failure = r.restore(ctx, lost, target, ref); {
+		case failure == nil && !r.dryRun: // the restore may have included an adopted volume
+			return r.checkAdopted(ctx, target)
+		case failure == nil || errors.Is(failure, errNotConfirmed):
 			return failure
 		}
 	}
+}
+
+// checkAdopted fails if a stack's service mounts a lost volume that belongs to no stack. Other applications may use that
+// volume too, so it is restored only by name.
+func (r *restorer) checkAdopted(ctx context.Context, target string) (failure error) {
+	all, err := client.ListVolumes(ctx, r.volumes)
+	if err != nil || slices.ContainsFunc(all, func(v *controlpb.VolumeView) bool { return nameOf(v) == target }) {
+		return err
+	}
+	resp, err := r.stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: target})
+	if err != nil && !errdefs.IsNotFound(err) {
+		return err
+	}
+	for _, v := range all {
+		mounts := func(s *controlpb.ServiceView) bool {
+			return slices.Contains(v.GetServices(), s.GetService().GetSpec().GetName())
+		}
+		if stack.Of(v.GetVolume().GetSpec()) != "" || !slices.ContainsFunc(resp.GetServices(), mounts) {
+			continue
+		}
+		lost, err := r.awaitLost(ctx, nameOf(v), "")
+		if len(lost) > 0 {
+			err = fmt.Errorf(`volume %s is lost, and stack %s uses it without owning it: run "muster backup restore --lost %[1]s"`, nameOf(v), target)
+		}
+		failure = errors.Join(failure, err)
+	}
+	return failure
 }
 
 // awaitLost returns a target's lost volumes, once their nodes respond or are down, and no recovery is in progress.

@@ -44,6 +44,9 @@ func (t *transfer) planDeploy(ctx context.Context) (bool, error) {
 			fmt.Fprintln(t.env.Out, command.Printable("  "+verb+" "+stack.Word(o.GetObject().GetKind())+" "+o.GetObject().GetName()))
 		}
 	}
+	for _, warning := range resp.GetWarnings() {
+		t.env.Warn(command.Printable(warning))
+	}
 	for _, o := range resp.GetPlan().GetObjects() {
 		if len(o.GetDrift()) > 0 {
 			t.env.Warn(command.Printable(fmt.Sprintf(`the deploy overwrites the manual changes of %s %s, and "muster stack rollback" does not bring them back`,

@@ -83,6 +83,7 @@ func TestEachCaptureHasItsOwnDefinition(t *testing.T) {
 
 func TestBackupWithoutADefinitionNamesAnotherRemedy(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
+		o.backUpOversizedShop()
 		o.do("service rm shop_db shop_web")
 		time.Sleep(time.Minute)
 		o.do("volume backups create shop_files")

@@ -125,6 +125,7 @@ func TestRemovedStackKeepsItsRemainingVolumesAndOmitsAbandonedOnes(t *testing.T)
 
 func TestRemovedStackWithoutADefinitionGetsItsData(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
+		o.backUpOversizedShop()
 		o.do("service rm shop_db shop_web")
 		time.Sleep(time.Minute)
 		o.do("volume backups create shop_data", "volume backups create shop_log", "volume backups create shop_files")

@@ -118,6 +118,13 @@ func (a Application) Record() map[string]string {
 	return record
 }
 
+// HadNoServices reports whether a backup was taken while its application had no services. It is false for the backup of
+// an earlier release, which has no record.
+func HadNoServices(b *nodepb.RepositoryBackup) bool {
+	_, recorded := b.GetApplication()[keyID]
+	return recorded && len(b.GetApplication()) == 1
+}
+
 // CopyName returns the name of a stack's own copy of an external secret, which has the value from a backup.
 func CopyName(stackName, secret string) string {
 	if name := stackName + copyInfix + secret; len(name) <= maxSecretName {

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/internal/volume/rank"
 	"github.com/muster/muster/internal/volume/restic"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -51,6 +52,8 @@ type listing struct {
 	fromOrigin bool
 	// others are the backups of other copies of the cluster, which only an ID selects.
 	others []*nodepb.RepositoryBackup
+	// lines has backups and others as they were before a request narrowed them.
+	lines [][]*nodepb.RepositoryBackup
 	// unreadable is the ID of a damaged backup of unknown age, if there is one.
 	unreadable string
 	// peers are the existing volumes that any backup was captured with. Only a restore in place sets them.
@@ -182,15 +185,26 @@ func (c catalog) newest(name string) (map[string]*nodepb.RepositoryBackup, error
 
 // otherCopies returns a note if a volume has backups of several copies. After a volume was removed and created again,
 // the newest backup is that of the new copy, which may be empty.
-func (c catalog) otherCopies(name string) []string {
+func (c catalog) otherCopies(st *state.State, r *controlpb.StartRestoreRequest) []string {
+	name := r.GetName()
 	backups := c[name].backups
 	if len(backups) == 1 && slices.Contains(c[name].others, backups[0]) {
 		return []string{"another copy of this cluster has stored this backup"}
 	}
-	if !slices.ContainsFunc(backups, func(b *nodepb.RepositoryBackup) bool { return b.GetSeries() != backups[0].GetSeries() }) {
+	hasSeveral := slices.ContainsFunc(backups, func(b *nodepb.RepositoryBackup) bool { return b.GetSeries() != backups[0].GetSeries() })
+	if !hasSeveral || !selectsUnrestoredCopy(st, r) {
 		return nil
 	}
 	return []string{fmt.Sprintf(`the backups of an earlier copy of volume %s are not used (to use one, specify its ID from "muster volume backups ls %[1]s")`, name)}
+}
+
+// selectsUnrestoredCopy reports whether a request is for the current copy of a volume, and no restore has filled that copy.
+// A restore also starts a series, but continues the data. Only the record of an existing volume shows the difference.
+func selectsUnrestoredCopy(st *state.State, r *controlpb.StartRestoreRequest) bool {
+	v := volumeapi.Named(st, r.GetName())
+	isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && v.GetRestore().GetBackupId() != ""
+	isCurrent := v != nil && r.GetForeign() == nil && r.GetBefore() == nil
+	return isCurrent && !isRestored
 }
 
 // omittedPeers returns a note if a restore leaves out a volume that other captures include. Volumes are captured

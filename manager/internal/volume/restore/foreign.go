@@ -42,6 +42,7 @@ func (s *Restorer) listFor(ctx context.Context, st *state.State, r *controlpb.St
 	} else {
 		l, err = s.list(ctx, st, s.cfg.Store.ID(), name)
 	}
+	l.lines = [][]*nodepb.RepositoryBackup{slices.Clone(l.backups), l.others}
 	if r.GetBefore() != nil && name == r.GetName() { // the other volumes follow from its capture
 		l.backups = slices.DeleteFunc(l.backups, func(b *nodepb.RepositoryBackup) bool { return !b.GetAt().AsTime().Before(r.GetBefore().AsTime()) })
 	}

@@ -90,7 +90,7 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 			item.To.Mismatch = storedMismatch(st, name, set[source])
 		}
 		item.Foreign = c[source].foreign.GetRepository()
-		from := origin{r, source, set[source], c[source].backupSet(st, source)}
+		from := c.originOf(st, r, source, set[source])
 		if v == nil {
 			item.Spec, item.Policy = from.newVolume(st)
 		} else {

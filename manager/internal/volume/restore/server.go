@@ -40,7 +40,7 @@ func (s *Restorer) StartRestore(ctx context.Context, r *controlpb.StartRestoreRe
 			return nil, err
 		}
 		change, losses, err = planRequest(st, r, c, restoreID, time.Now())
-		notes = slices.Concat(c.otherCopies(r.GetName()), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.failedTest(r.GetName()))
+		notes = slices.Concat(c.otherCopies(st, r), c.omittedPeers(r.GetName()), c.torn(r.GetName()), c.failedTest(r.GetName()))
 		leases, errLeases := s.leaseWarnings(ctx, st, change)
 		notes = slices.Concat(notes, leases, c.mismatchNotes(st, r), c.targetNotes(st, r))
 		if r.GetBackup() == "" {

@@ -2,7 +2,6 @@ package restore
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/containerd/errdefs"
@@ -10,16 +9,13 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/repokey"
 	"github.com/muster/muster/manager/api/service"
 	stackapi "github.com/muster/muster/manager/api/stack"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/volume/definition"
-	"github.com/muster/muster/manager/internal/volume/repository"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
-	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
@@ -35,20 +31,24 @@ type Server struct {
 
 // RestoreStack deploys the definition in a backup, or compares a stack with it. The secrets never leave the leader.
 func (s Server) RestoreStack(ctx context.Context, r *controlpb.RestoreStackRequest) (*controlpb.RestoreStackResponse, error) {
-	d, err := s.definition(ctx, s.cfg.Store.State(), r)
+	d, notes, err := s.definition(ctx, s.cfg.Store.State(), r)
 	if err != nil {
 		return nil, err
 	}
 	if r.GetForeign() == nil && !isRecordedOwner(s.cfg.Store.State(), r.GetName(), d.Stack()) {
 		return nil, errdefs.ErrNotFound.WithMessage("volume " + r.GetName() + " has left the stack of that backup")
 	}
-	resp := new(controlpb.RestoreStackResponse)
+	resp := &controlpb.RestoreStackResponse{Warnings: notes}
 	if !r.GetCompareOnly() {
 		if resp.Plan, err = s.deploy(ctx, d, r); err != nil || r.GetDryRun() {
 			return resp, err
 		}
 	}
 	resp.Warnings = d.Differences(s.cfg.Store.State(), r.GetStack())
+	isCopy := r.GetForeign() != nil || r.GetStack() != d.Stack() // otherwise the dry run of the advised deploy has the note
+	if isCopy && r.GetCompareOnly() && len(resp.GetWarnings()) > 0 {
+		resp.Warnings = append(resp.Warnings, notes...)
+	}
 	return resp, nil
 }
 
@@ -109,40 +109,6 @@ func (s Server) recordRunning(ctx context.Context, name string) error {
 	request.Plan = false
 	_, err = s.Stacks.Apply(metadata.NewIncomingContext(ctx, md), request)
 	return err
-}
-
-func (s Server) definition(ctx context.Context, st *state.State, r *controlpb.RestoreStackRequest) (definition.Definition, error) {
-	repo, keys, err := definitionSource(st, r)
-	if err != nil {
-		return definition.Definition{}, err
-	}
-	var list *nodepb.ListRepositoryResponse
-	self, _ := st.Node(s.cfg.Store.ID())
-	err = s.nodes.Call(self, func(node nodepb.RepositoryServiceClient) (err error) {
-		list, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo, DefinitionOf: r.GetBackup()})
-		return err
-	})
-	if err != nil {
-		return definition.Definition{}, err
-	}
-	for _, b := range list.GetBackups() {
-		if b.GetId() == r.GetBackup() {
-			return definition.In(b, keys)
-		}
-	}
-	return definition.Definition{}, fmt.Errorf("%s is not among the backups of volume %s: %w", text.Quote(r.GetBackup()), r.GetName(), errdefs.ErrNotFound)
-}
-
-func definitionSource(st *state.State, r *controlpb.RestoreStackRequest) (repo *nodepb.Repository, keys [][]byte, err error) {
-	if r.GetForeign() != nil {
-		v, err := foreignVolume(st, r.GetForeign(), r.GetName())
-		return repository.At(v.GetRepository()), v.GetDefinitionKeys(), err
-	}
-	if repo, err = repository.ToRead(st, r.GetName()); err != nil {
-		return nil, nil, err
-	}
-	keys, err = repokey.DefinitionKeys(st.Secrets(), r.GetName())
-	return repo, keys, err
 }
 
 // recordedImages resolves a tag to the digest that ran on a backup. If that image is gone, it resolves the tag again.

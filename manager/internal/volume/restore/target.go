@@ -68,6 +68,12 @@ type origin struct {
 	source  string
 	backup  *nodepb.RepositoryBackup
 	set     *clusterpb.BackupSet
+	// withServices is the result of [listing.lastWithServices] for backup.
+	withServices *nodepb.RepositoryBackup
+}
+
+func (c catalog) originOf(st *state.State, r *controlpb.StartRestoreRequest, source string, b *nodepb.RepositoryBackup) origin {
+	return origin{request: r, source: source, backup: b, set: c[source].backupSet(st, source), withServices: c[source].lastWithServices(b)}
 }
 
 // isCopy reports whether the data goes to another volume than the one that it was taken of.
@@ -134,11 +140,11 @@ func (o origin) newVolume(st *state.State) (*clusterpb.VolumeSpec, *clusterpb.Vo
 }
 
 // policy returns the source's policy. A backup has none if the stack had no services, as before a rename, or if an
-// earlier release took it.
+// earlier release took it. The existing volume then has the policy, or else an earlier backup.
 func (o origin) policy(st *state.State) *clusterpb.VolumePolicy {
 	current := proto.CloneOf(volumeapi.Named(st, o.source).GetPolicy())
 	if _, recorded := o.backup.GetApplication()[repokey.VolumeEntry+o.source]; recorded || current == nil || o.request.GetForeign() != nil {
-		return definition.PolicyOf(o.backup, o.source)
+		return definition.PolicyOf(o.withServices, o.source)
 	}
 	current.Availability = clusterpb.VolumePolicy_AVAILABILITY_UNSPECIFIED
 	return current
@@ -166,7 +172,7 @@ func (o origin) setOwner(st *state.State, s *clusterpb.VolumeSpec) {
 func (c catalog) targetNotes(st *state.State, r *controlpb.StartRestoreRequest) (notes []string) {
 	set, _ := c.newest(r.GetName())
 	for _, source := range slices.Sorted(maps.Keys(set)) {
-		o := origin{r, source, set[source], c[source].backupSet(st, source)}
+		o := c.originOf(st, r, source, set[source])
 		if o.isCopy() && o.isAdminOnly(st) {
 			notes = append(notes, "only admins may read volume "+source+", so the same applies to "+targetName(r, source))
 		}

@@ -1,0 +1,132 @@
+package data
+
+import (
+	"crypto/rand"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/internal/volume/project"
+)
+
+// backUpWithoutServices removes the services of shop, and then backs up its volumes, which contain "last".
+func (o *restoreOperator) backUpWithoutServices() {
+	o.T().Helper()
+	o.do("stack rm shop")
+	time.Sleep(time.Minute)
+	o.fill("w1", "last", volumesOfShop("shop")...)
+	for _, name := range volumesOfShop("shop") {
+		o.do("volume backups create " + name)
+	}
+}
+
+// backUpOversizedShop backs up shop with a password that is too large for a definition.
+func (o *restoreOperator) backUpOversizedShop() {
+	o.T().Helper()
+	var password strings.Builder
+	for password.Len() < 64<<10 {
+		password.WriteString(rand.Text())
+	}
+	o.deployShop("shop", password.String())
+	o.backUpShop("shop", "orders")
+}
+
+func TestStackThatWasStoppedBeforeItsLastBackupComesBack(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.deployShop("shop", "second")
+		o.backUpShop("shop", "orders")
+		o.backUpWithoutServices()
+		o.removeShop("shop")
+		o.output("backup restore -y shop", 0, "create service shop_db.*while the stack had no services")
+		o.awaitTaskOn("shop_db", "w1")
+		o.expectPassword("shop", "second")
+		o.expectContent("w1", "last", volumesOfShop("shop")...)
+	})
+}
+
+func TestCopyOfAStoppedStackHasItsDefinitionAndPolicy(t *testing.T) {
+	for name, options := range map[string]string{"local": "", "foreign": "--source bucket -i key "} {
+		t.Run(name, func(t *testing.T) {
+			withShop(t, func(o *restoreOperator) {
+				o.backUpWithoutServices()
+				o.removeShop("shop")
+				o.do("swarm backup schedule run")
+				o.output("backup restore -y --to store "+options+"shop", 0, "store_password needs the value that shop_password had.*while the stack had no services")
+				o.deployShop("store", "first") // it cannot change the policy of store_files
+				o.expectContent("w1", "last", volumesOfShop("store")...)
+			})
+		})
+	}
+}
+
+func TestOversizedDefinitionIsNotReplacedByAnOlderOne(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		const redeploy, noDefinition = "backup restore --dry-run --redeploy shop", "does not include the services and secrets"
+		o.backUpOversizedShop()
+		o.muster(redeploy, 1, noDefinition)
+		o.backUpWithoutServices()
+		o.muster(redeploy, 1, noDefinition)
+	})
+}
+
+func TestRestoredStackGetsNoWarningOfAnEarlierCopy(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		expectNoWarning := func(options string) {
+			t.Helper()
+			if out := o.output("backup restore "+options+" shop", 0, ""); strings.Contains(out, "earlier copy") {
+				t.Errorf("%s: %s", options, out)
+			}
+		}
+		o.do("backup restore -y shop")
+		o.backUpShop("shop", "orders")
+		o.do("swarm backup schedule run")
+		expectNoWarning("--dry-run --to staging")
+		expectNoWarning("--dry-run --to staging --source bucket -i key")
+		o.removeShop("shop")
+		expectNoWarning("--dry-run")
+		o.deployShop("shop", "generated")
+		o.backUpShop("shop", "initdb")
+		expectNoWarning("--dry-run --removed")
+		o.output("backup restore --dry-run --removed=false --to staging shop", 0, "earlier copy")
+	})
+}
+
+func TestFileCommandsListTheVolumesOfAStack(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.setServices("", "./data:/data; deploy: {placement: {constraints: [node.hostname==w1]}}")
+		name := project.VolumeName("shop", "data", false)
+		expectList := func() {
+			t.Helper()
+			for _, line := range []string{"files shop", "files --backup 0123abcd shop", "fetch shop rows", "fetch --backup 0123abcd shop rows"} {
+				o.muster("backup "+line, 1, "shop is a stack.*"+name+` \(\./data\)`)
+			}
+		}
+		o.do("stack deploy shop")
+		o.fill("w1", "orders", name)
+		o.do("volume backups create " + name)
+		expectList()
+		o.removeShop("shop")
+		expectList()
+		o.muster("backup files shpo", 1, "no volume")
+		o.muster("backup files "+name, 0, "rows")
+	})
+}
+
+func TestLostOnlyRestoreFailsWhileAnAdoptedVolumeIsLost(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		const file = `
+services:
+  db: {image: redis, volumes: ["data:/d"], deploy: {placement: {constraints: [node.hostname!=w1]}}}
+  web: {image: nginx, volumes: ["files:/f"]}
+volumes: {data: {}, files: {}}
+`
+		o.do("backup restore -y --node w1 --to shop_files data")
+		o.RunWithInput("m1", file, "stack deploy -c - shop", 0, "")
+		o.do("volume backups create shop_files")
+		o.muster("backup restore --lost -y shop", 0, "No volume of shop is lost")
+		o.PowerOff(o.Nodes["w1"])
+		o.muster("backup restore --lost -y shop", 1, "volume shop_files is lost.*muster backup restore --lost shop_files")
+		o.do("backup restore --lost -y shop_files")
+		o.muster("backup restore --lost -y shop", 0, "No volume of shop is lost")
+	})
+}

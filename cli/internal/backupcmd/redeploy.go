@@ -53,7 +53,27 @@ func (t *transfer) planDeploy(ctx context.Context) (bool, error) {
 				stack.Word(o.GetObject().GetKind()), o.GetObject().GetName())))
 		}
 	}
+	if !t.definitionOnly {
+		t.warnOfOtherReleases(ctx, resp.GetPlan())
+	}
 	return true, nil
+}
+
+// warnOfOtherReleases names the running services whose image the deploy changes. Pausing them would not help, because a
+// slot keeps its spec until the rollout reaches it.
+func (t *transfer) warnOfOtherReleases(ctx context.Context, plan *controlpb.StackPlan) {
+	resp, _ := t.stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: t.into}) // a removed stack runs nothing
+	isImage := func(f *controlpb.FieldChange) bool { return strings.HasSuffix(f.GetField(), ".image") }
+	for _, v := range resp.GetServices() {
+		want := v.GetService().GetSpec()
+		changesImage := func(o *controlpb.PlannedObject) bool {
+			return o.GetObject().GetId() == v.GetService().GetId() && slices.ContainsFunc(o.GetFields(), isImage)
+		}
+		if want.GetReplicated().GetReplicas() > 0 && slices.ContainsFunc(plan.GetObjects(), changesImage) {
+			t.env.Warn(fmt.Sprintf(`service %s runs its current image on the restored data until the deploy replaces it: `+
+				`if that release would migrate the data, first run "muster service scale %[1]s=0"`, want.GetName()))
+		}
+	}
 }
 
 // finishStack deploys the stack, or prints what is left to do. It also prints how to undo the creation of volumes.

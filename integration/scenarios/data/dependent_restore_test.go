@@ -163,3 +163,43 @@ func TestFailedRestoreOfAStackNamesWhatIsLeft(t *testing.T) {
 		o.expectContent("w1", "orders", "shop_files", "staging_files")
 	})
 }
+
+func TestRedeployFollowsARestoreThatLeavesTheDatabaseUnhealthy(t *testing.T) {
+	withDependentShop(t, func(o *restoreOperator) {
+		o.removeShop("shop")
+		o.deployDependentShop("shop", "generated")
+		o.fill("w1", "initdb", volumesOfShop("shop")...)
+		o.Script("redis:7", executortest.Behaviour{Failing: "ping"})
+		ctx, cancel := context.WithCancel(o.T().Context())
+		defer cancel()
+		go func() { // the database accepts only the password of its data
+			for ctx.Err() == nil && o.password("shop") != "first" {
+				time.Sleep(10 * time.Millisecond)
+			}
+			o.Script("redis:7", executortest.Behaviour{})
+		}()
+		undo := o.undoable("backup restore -y --removed --redeploy shop", "muster stack rollback shop")
+		o.expectContent("w1", "orders", volumesOfShop("shop")...)
+		o.awaitTaskOn("shop_web", "w1")
+		undo()
+		o.expectContent("w1", "initdb", volumesOfShop("shop")...)
+		o.expectPassword("shop", "generated")
+	})
+}
+
+func TestRedeployWarnsOfANewerRelease(t *testing.T) {
+	withDependentShop(t, func(o *restoreOperator) {
+		const plan = "backup restore --dry-run --redeploy shop"
+		run := func() string { return o.Nodes["m1"].Muster(o.T().Context(), strings.Fields(plan)...).Err }
+		if output := run(); strings.Contains(output, "migrate") {
+			o.T().Errorf("with the same release: %s", output)
+		}
+		o.do("service update -q --image redis:7 shop_web")
+		o.runPrinted(run(), "service scale shop_web=0")
+		if output := run(); strings.Contains(output, "migrate") {
+			o.T().Errorf("without a running task: %s", output)
+		}
+		o.do("backup restore -y --redeploy shop")
+		o.awaitTaskOn("shop_web", "w1")
+	})
+}

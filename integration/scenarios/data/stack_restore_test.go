@@ -47,10 +47,16 @@ func (o *restoreOperator) removeShop(name string) {
 	time.Sleep(time.Minute)
 }
 
+func (o *restoreOperator) password(name string) string {
+	st := o.State()
+	f, _ := st.FileByName(file.Secret, name+"_password")
+	content, _ := st.FileContent(f.GetId(), file.Present(f).GetNumber())
+	return string(content)
+}
+
 func (o *restoreOperator) expectPassword(name, want string) {
 	o.T().Helper()
-	f, _ := o.State().FileByName(file.Secret, name+"_password")
-	if got, _ := o.State().FileContent(f.GetId(), file.Present(f).GetNumber()); string(got) != want {
+	if got := o.password(name); got != want {
 		o.T().Errorf("the password of %s is %q, want %q", name, got, want)
 	}
 }

@@ -81,9 +81,10 @@ func TestPowerCutDuringBackupAndRestore(t *testing.T) {
 func TestComposeProjectIsRestored(t *testing.T) {
 	t.Parallel()
 	bin := needs.Runtime(t, "restic", "muster-compose", "muster-container")
+	dir := t.TempDir() // has the backups, so it must outlast the nodes
 	c := fleet.Make(nodes.New(t, 2), t, 1)
 	c.Load(pack.Busybox("busybox:latest"), c.Nodes...)
-	manager := story.Workflow{T: t, Node: c.Nodes[0], Dir: t.TempDir(), Bin: bin}
+	manager := story.Workflow{T: t, Node: c.Nodes[0], Dir: dir, Bin: bin}
 	worker := story.Workflow{T: t, Node: c.Nodes[1], Dir: t.TempDir(), Bin: bin}
 	worker.Must(`cat >compose.yaml <<EOF && muster compose up -d && muster exec shop-db-1 sh -c 'echo saved | tee /data/rows /wal/rows'
 name: shop

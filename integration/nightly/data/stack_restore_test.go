@@ -30,6 +30,7 @@ services:
     volumes: ["db:/var/lib/postgresql/data"]
   mariadb:
     image: mariadb:ledger
+    depends_on: {postgres: {condition: service_healthy}}
     volumes: ["stock:/var/lib/mysql"]
 volumes: {db: {}, stock: {}}
 secrets: {password: {file: password.txt}}

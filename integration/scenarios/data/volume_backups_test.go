@@ -82,6 +82,7 @@ func TestVolumeBackupsSurviveLeaderChange(t *testing.T) {
 		stored := len(o.Repositories.Backups("/data"))
 		o.TransferLeadership(o.T().Context())
 		time.Sleep(15 * time.Second)
+		o.Repositories.Delay(3 * time.Minute) // a log gets no progress for a short backup
 		o.expect("swarm backup schedule run", 0, `(?s)Backed up volume data on w1 .*volume data: .* of `)
 		if got := len(o.Repositories.Backups("/data")); got != stored+1 {
 			o.T().Errorf("%d backups, want %d", got, stored+1)

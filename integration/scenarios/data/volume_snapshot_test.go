@@ -59,7 +59,7 @@ func TestSnapshotScopes(t *testing.T) {
 		alice.Expect(ctx, `CreateVolumeSnapshot volumes:"mine_db" only:true`, scenario.Succeeds, "!theirs")
 		alice.Expect(ctx, `RestoreVolumeSnapshot volumes:"mine_db" snapshot:"s" targets:"mine_copy"`, scenario.Succeeds)
 		alice.Expect(ctx, `GetVolume name:"mine_copy"`, scenario.Succeeds)
-		alice.Expect(ctx, `RestoreVolumeSnapshot volumes:"mine_db" snapshot:"s" targets:"theirs_new"`, "^permission denied: .* must begin with")
+		alice.Expect(ctx, `RestoreVolumeSnapshot volumes:"mine_db" snapshot:"s" targets:"theirs_new"`, `^permission denied: volume "theirs_new" needs .* a scope that covers it`)
 		for _, line := range []string{
 			`ListVolumeSnapshots name:"theirs_db"`, `CreateVolumeSnapshot volumes:"theirs_db" only:true`, `BackupVolume name:"theirs_db" from_snapshot:"s"`,
 			`RemoveVolumeSnapshot volumes:"mine_db" volumes:"theirs_db" snapshot:"s"`, `RestoreVolumeSnapshot volumes:"mine_db" volumes:"theirs_db" snapshot:"s"`,

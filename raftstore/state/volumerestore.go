@@ -107,7 +107,7 @@ func (tx *tx) chooseRestoredCopy(old *clusterpb.Volume) error {
 // checkNotRestoring rejects a change that would compete with a restore.
 func checkNotRestoring(v *clusterpb.Volume) error {
 	if volume.Restoring(v) {
-		return reject(precondition, `volume %s is being restored: wait, or run "muster volume backups restore --cancel %[1]s"`, v.GetId())
+		return reject(precondition, `volume %s is being restored: wait, or run "muster backup restore --cancel %[1]s"`, v.GetId())
 	}
 	return nil
 }

@@ -1075,11 +1075,13 @@ func (x *CreateServiceRequest) GetDockerForm() *v1.DockerForm {
 }
 
 type CreateServiceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Service       *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
-	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Service  *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
+	Warnings []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateServiceResponse) Reset() {
@@ -1122,6 +1124,13 @@ func (x *CreateServiceResponse) GetService() *v1.Service {
 func (x *CreateServiceResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *CreateServiceResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1271,9 +1280,11 @@ type UpdateServiceResponse struct {
 	Service  *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	Warnings []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// plan is set if it was requested.
-	Plan          []*PlannedSlot `protobuf:"bytes,3,rep,name=plan,proto3" json:"plan,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Plan []*PlannedSlot `protobuf:"bytes,3,rep,name=plan,proto3" json:"plan,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UpdateServiceResponse) Reset() {
@@ -1323,6 +1334,13 @@ func (x *UpdateServiceResponse) GetWarnings() []string {
 func (x *UpdateServiceResponse) GetPlan() []*PlannedSlot {
 	if x != nil {
 		return x.Plan
+	}
+	return nil
+}
+
+func (x *UpdateServiceResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1454,9 +1472,11 @@ type ScaleServiceResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Service *v1.Service            `protobuf:"bytes,1,opt,name=service,proto3" json:"service,omitempty"`
 	// warnings are as in UpdateServiceResponse.
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ScaleServiceResponse) Reset() {
@@ -1499,6 +1519,13 @@ func (x *ScaleServiceResponse) GetService() *v1.Service {
 func (x *ScaleServiceResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ScaleServiceResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1572,9 +1599,11 @@ type RollbackServiceResponse struct {
 	// already applied.
 	To uint64 `protobuf:"varint,2,opt,name=to,proto3" json:"to,omitempty"`
 	// warnings are as in UpdateServiceResponse.
-	Warnings      []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RollbackServiceResponse) Reset() {
@@ -1624,6 +1653,13 @@ func (x *RollbackServiceResponse) GetTo() uint64 {
 func (x *RollbackServiceResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RollbackServiceResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1686,9 +1722,11 @@ type ControlRolloutResponse struct {
 	// others are the services that an image update has moved together with service.
 	Others []*v1.Service `protobuf:"bytes,20,rep,name=others,proto3" json:"others,omitempty"`
 	// warnings are as in UpdateServiceResponse.
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ControlRolloutResponse) Reset() {
@@ -1738,6 +1776,13 @@ func (x *ControlRolloutResponse) GetOthers() []*v1.Service {
 func (x *ControlRolloutResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ControlRolloutResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1982,11 +2027,13 @@ func (x *RemoveServiceRequest) GetService() string {
 }
 
 type RemoveServiceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Id       string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Warnings []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RemoveServiceResponse) Reset() {
@@ -2029,6 +2076,13 @@ func (x *RemoveServiceResponse) GetId() string {
 func (x *RemoveServiceResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RemoveServiceResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -2213,7 +2267,7 @@ var File_control_v1_service_proto protoreflect.FileDescriptor
 const file_control_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/service.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\"\xd4\x01\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x18control/v1/warning.proto\"\xd4\x01\n" +
 	"\x13ListServicesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -2276,10 +2330,11 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\tplatforms\x18\x04 \x03(\v2\x14.cluster.v1.PlatformR\tplatforms\x12)\n" +
 	"\x10allow_unresolved\x18\x05 \x01(\bR\x0fallowUnresolved\x127\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormR\n" +
-	"dockerForm\"b\n" +
+	"dockerForm\"\xa1\x01\n" +
 	"\x15CreateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xf4\x04\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"\xf4\x04\n" +
 	"\x14UpdateServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x121\n" +
@@ -2299,11 +2354,12 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\tLoginFrom\x12\x1a\n" +
 	"\x16LOGIN_FROM_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fLOGIN_FROM_SPEC\x10\x01\x12\x1c\n" +
-	"\x18LOGIN_FROM_PREVIOUS_SPEC\x10\x02\"\x8f\x01\n" +
+	"\x18LOGIN_FROM_PREVIOUS_SPEC\x10\x02\"\xce\x01\n" +
 	"\x15UpdateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12+\n" +
-	"\x04plan\x18\x03 \x03(\v2\x17.control.v1.PlannedSlotR\x04plan\"k\n" +
+	"\x04plan\x18\x03 \x03(\v2\x17.control.v1.PlannedSlotR\x04plan\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"k\n" +
 	"\vPlannedSlot\x12\x12\n" +
 	"\x04slot\x18\x01 \x01(\rR\x04slot\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x17\n" +
@@ -2311,18 +2367,20 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\anode_id\x18\x04 \x01(\tR\x06nodeId\"Q\n" +
 	"\x13ScaleServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x1a\n" +
-	"\breplicas\x18\x02 \x01(\rR\breplicas\"a\n" +
+	"\breplicas\x18\x02 \x01(\rR\breplicas\"\xa0\x01\n" +
 	"\x14ScaleServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"b\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"b\n" +
 	"\x16RollbackServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\x04R\aversion\"t\n" +
+	"\aversion\x18\x03 \x01(\x04R\aversion\"\xb3\x01\n" +
 	"\x17RollbackServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\x12\x1a\n" +
-	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\xef\x02\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"\xef\x02\n" +
 	"\x15ControlRolloutRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12F\n" +
 	"\x06action\x18\x02 \x01(\x0e2(.control.v1.ControlRolloutRequest.ActionB\x04\xe0\xf3\x18\x01R\x06action\"\xed\x01\n" +
@@ -2336,11 +2394,12 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x14ACTION_UPDATE_IMAGES\x10\x06\x12\x17\n" +
 	"\x13ACTION_RETRY_IMAGES\x10\a\x12\x18\n" +
 	"\x14ACTION_IGNORE_GUARDS\x10\b\x12\x17\n" +
-	"\x13ACTION_IGNORE_ORDER\x10\t\"\x90\x01\n" +
+	"\x13ACTION_IGNORE_ORDER\x10\t\"\xcf\x01\n" +
 	"\x16ControlRolloutResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12+\n" +
 	"\x06others\x18\x14 \x03(\v2\x13.cluster.v1.ServiceR\x06others\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"G\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"G\n" +
 	"\x11RunServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x12\n" +
 	"\x04args\x18\x02 \x03(\tR\x04args\"U\n" +
@@ -2352,10 +2411,11 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x03run\x18\x02 \x01(\x04B\x04\xe0\xf3\x18\x01R\x03run\"\x13\n" +
 	"\x11RemoveRunResponse\"6\n" +
 	"\x14RemoveServiceRequest\x12\x1e\n" +
-	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"C\n" +
+	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\x82\x01\n" +
 	"\x15RemoveServiceResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"6\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"6\n" +
 	"\x14FollowServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\"\xd7\x02\n" +
 	"\x15FollowServiceResponse\x12-\n" +
@@ -2449,8 +2509,9 @@ var (
 		(*v1.ServiceSpec)(nil),            // 35: cluster.v1.ServiceSpec
 		(*v1.Platform)(nil),               // 36: cluster.v1.Platform
 		(*v1.DockerForm)(nil),             // 37: cluster.v1.DockerForm
-		(*v1.Task)(nil),                   // 38: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),             // 39: cluster.v1.SlotUpdate
+		(*Warning)(nil),                   // 38: control.v1.Warning
+		(*v1.Task)(nil),                   // 39: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),             // 40: cluster.v1.SlotUpdate
 	}
 )
 
@@ -2467,53 +2528,59 @@ var file_control_v1_service_proto_depIdxs = []int32{
 	36, // 9: control.v1.CreateServiceRequest.platforms:type_name -> cluster.v1.Platform
 	37, // 10: control.v1.CreateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
 	34, // 11: control.v1.CreateServiceResponse.service:type_name -> cluster.v1.Service
-	35, // 12: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
-	0,  // 13: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
-	36, // 14: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
-	1,  // 15: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
-	37, // 16: control.v1.UpdateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
-	34, // 17: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
-	19, // 18: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	34, // 19: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	34, // 20: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
-	2,  // 21: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	34, // 22: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	34, // 23: control.v1.ControlRolloutResponse.others:type_name -> cluster.v1.Service
-	34, // 24: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
-	34, // 25: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	38, // 26: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	39, // 27: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
-	3,  // 28: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
-	6,  // 29: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
-	8,  // 30: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
-	12, // 31: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
-	15, // 32: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
-	17, // 33: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
-	20, // 34: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
-	22, // 35: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
-	24, // 36: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
-	26, // 37: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
-	28, // 38: control.v1.ServiceService.RemoveRun:input_type -> control.v1.RemoveRunRequest
-	30, // 39: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	32, // 40: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	4,  // 41: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	7,  // 42: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	9,  // 43: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	13, // 44: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
-	16, // 45: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	18, // 46: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	21, // 47: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	23, // 48: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	25, // 49: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	27, // 50: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
-	29, // 51: control.v1.ServiceService.RemoveRun:output_type -> control.v1.RemoveRunResponse
-	31, // 52: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	33, // 53: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	41, // [41:54] is the sub-list for method output_type
-	28, // [28:41] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	38, // 12: control.v1.CreateServiceResponse.warning_details:type_name -> control.v1.Warning
+	35, // 13: control.v1.UpdateServiceRequest.spec:type_name -> cluster.v1.ServiceSpec
+	0,  // 14: control.v1.UpdateServiceRequest.resolve:type_name -> control.v1.ResolveImages
+	36, // 15: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
+	1,  // 16: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
+	37, // 17: control.v1.UpdateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
+	34, // 18: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	19, // 19: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
+	38, // 20: control.v1.UpdateServiceResponse.warning_details:type_name -> control.v1.Warning
+	34, // 21: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 22: control.v1.ScaleServiceResponse.warning_details:type_name -> control.v1.Warning
+	34, // 23: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 24: control.v1.RollbackServiceResponse.warning_details:type_name -> control.v1.Warning
+	2,  // 25: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
+	34, // 26: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	34, // 27: control.v1.ControlRolloutResponse.others:type_name -> cluster.v1.Service
+	38, // 28: control.v1.ControlRolloutResponse.warning_details:type_name -> control.v1.Warning
+	34, // 29: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 30: control.v1.RemoveServiceResponse.warning_details:type_name -> control.v1.Warning
+	34, // 31: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	39, // 32: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	40, // 33: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	3,  // 34: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
+	6,  // 35: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
+	8,  // 36: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
+	12, // 37: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
+	15, // 38: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
+	17, // 39: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
+	20, // 40: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
+	22, // 41: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
+	24, // 42: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
+	26, // 43: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
+	28, // 44: control.v1.ServiceService.RemoveRun:input_type -> control.v1.RemoveRunRequest
+	30, // 45: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	32, // 46: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	4,  // 47: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	7,  // 48: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	9,  // 49: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	13, // 50: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	16, // 51: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	18, // 52: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	21, // 53: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	23, // 54: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	25, // 55: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	27, // 56: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
+	29, // 57: control.v1.ServiceService.RemoveRun:output_type -> control.v1.RemoveRunResponse
+	31, // 58: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	33, // 59: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	47, // [47:60] is the sub-list for method output_type
+	34, // [34:47] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_service_proto_init() }
@@ -2521,6 +2588,7 @@ func file_control_v1_service_proto_init() {
 	if File_control_v1_service_proto != nil {
 		return
 	}
+	file_control_v1_warning_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

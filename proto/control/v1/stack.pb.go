@@ -434,9 +434,11 @@ type StackPlan struct {
 	// to_confirm repeats the warnings that an interactive client should have the user confirm before a deploy.
 	ToConfirm []string `protobuf:"bytes,50,rep,name=to_confirm,json=toConfirm,proto3" json:"to_confirm,omitempty"`
 	// running_jobs are the names of the jobs that must end before the write.
-	RunningJobs   []string `protobuf:"bytes,170,rep,name=running_jobs,json=runningJobs,proto3" json:"running_jobs,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RunningJobs []string `protobuf:"bytes,170,rep,name=running_jobs,json=runningJobs,proto3" json:"running_jobs,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *StackPlan) Reset() {
@@ -528,6 +530,13 @@ func (x *StackPlan) GetToConfirm() []string {
 func (x *StackPlan) GetRunningJobs() []string {
 	if x != nil {
 		return x.RunningJobs
+	}
+	return nil
+}
+
+func (x *StackPlan) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1412,9 +1421,11 @@ type RestartStackResponse struct {
 	// services are the restarted services, as in GetStackResponse.
 	Services []*ServiceView `protobuf:"bytes,1,rep,name=services,proto3" json:"services,omitempty"`
 	// warnings are as in StackPlan.
-	Warnings      []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestartStackResponse) Reset() {
@@ -1457,6 +1468,13 @@ func (x *RestartStackResponse) GetServices() []*ServiceView {
 func (x *RestartStackResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *RestartStackResponse) GetWarningDetails() []*Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -1581,7 +1599,7 @@ var File_control_v1_stack_proto protoreflect.FileDescriptor
 const file_control_v1_stack_proto_rawDesc = "" +
 	"\n" +
 	"\x16control/v1/stack.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x16cluster/v1/stack.proto\x1a\x18control/v1/service.proto\"\xfc\x05\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x16cluster/v1/stack.proto\x1a\x18control/v1/service.proto\x1a\x18control/v1/warning.proto\"\xfc\x05\n" +
 	"\fApplyRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x125\n" +
 	"\aobjects\x18\x02 \x01(\v2\x15.cluster.v1.ObjectSetB\x04\xe0\xf3\x18\x01R\aobjects\x12\x12\n" +
@@ -1607,7 +1625,7 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\":\n" +
 	"\rApplyResponse\x12)\n" +
-	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\"\xc4\x02\n" +
+	"\x04plan\x18\x01 \x01(\v2\x15.control.v1.StackPlanR\x04plan\"\x83\x03\n" +
 	"\tStackPlan\x123\n" +
 	"\aobjects\x18\x01 \x03(\v2\x19.control.v1.PlannedObjectR\aobjects\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12\x1a\n" +
@@ -1620,7 +1638,8 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"keptImages\x12\x1d\n" +
 	"\n" +
 	"to_confirm\x182 \x03(\tR\ttoConfirm\x12\"\n" +
-	"\frunning_jobs\x18\xaa\x01 \x03(\tR\vrunningJobs\"\xc3\x02\n" +
+	"\frunning_jobs\x18\xaa\x01 \x03(\tR\vrunningJobs\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"\xc3\x02\n" +
 	"\rPlannedObject\x12-\n" +
 	"\x06object\x18\x01 \x01(\v2\x15.cluster.v1.ObjectRefR\x06object\x127\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x1f.cluster.v1.ObjectChange.ActionR\x06action\x12\x18\n" +
@@ -1682,10 +1701,11 @@ const file_control_v1_stack_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\x04R\x02to\"M\n" +
 	"\x13RestartStackRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x12\x1a\n" +
-	"\bservices\x18\x02 \x03(\tR\bservices\"g\n" +
+	"\bservices\x18\x02 \x03(\tR\bservices\"\xa6\x01\n" +
 	"\x14RestartStackResponse\x123\n" +
 	"\bservices\x18\x01 \x03(\v2\x17.control.v1.ServiceViewR\bservices\x12\x1a\n" +
-	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"`\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"`\n" +
 	"\x12RemoveStackRequest\x12\x1a\n" +
 	"\x05stack\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x05stack\x12\x18\n" +
 	"\avolumes\x18\x02 \x01(\bR\avolumes\x12\x14\n" +
@@ -1763,10 +1783,11 @@ var (
 		(*v1.StackSource)(nil),         // 25: cluster.v1.StackSource
 		(*v1.StackInputs)(nil),         // 26: cluster.v1.StackInputs
 		(*v1.ObjectRef)(nil),           // 27: cluster.v1.ObjectRef
-		v1.ObjectChange_Action(0),      // 28: cluster.v1.ObjectChange.Action
-		(*PlannedSlot)(nil),            // 29: control.v1.PlannedSlot
-		(*v1.Stack)(nil),               // 30: cluster.v1.Stack
-		(*ServiceView)(nil),            // 31: control.v1.ServiceView
+		(*Warning)(nil),                // 28: control.v1.Warning
+		v1.ObjectChange_Action(0),      // 29: cluster.v1.ObjectChange.Action
+		(*PlannedSlot)(nil),            // 30: control.v1.PlannedSlot
+		(*v1.Stack)(nil),               // 31: cluster.v1.Stack
+		(*ServiceView)(nil),            // 32: control.v1.ServiceView
 	}
 )
 
@@ -1782,41 +1803,43 @@ var file_control_v1_stack_proto_depIdxs = []int32{
 	27, // 8: control.v1.ObjectVersion.object:type_name -> cluster.v1.ObjectRef
 	5,  // 9: control.v1.ApplyResponse.plan:type_name -> control.v1.StackPlan
 	6,  // 10: control.v1.StackPlan.objects:type_name -> control.v1.PlannedObject
-	27, // 11: control.v1.PlannedObject.object:type_name -> cluster.v1.ObjectRef
-	28, // 12: control.v1.PlannedObject.action:type_name -> cluster.v1.ObjectChange.Action
-	7,  // 13: control.v1.PlannedObject.fields:type_name -> control.v1.FieldChange
-	7,  // 14: control.v1.PlannedObject.drift:type_name -> control.v1.FieldChange
-	29, // 15: control.v1.PlannedObject.slots:type_name -> control.v1.PlannedSlot
-	10, // 16: control.v1.ListStacksResponse.stacks:type_name -> control.v1.StackView
-	30, // 17: control.v1.StackView.stack:type_name -> cluster.v1.Stack
-	10, // 18: control.v1.GetStackResponse.stack:type_name -> control.v1.StackView
-	31, // 19: control.v1.GetStackResponse.services:type_name -> control.v1.ServiceView
-	23, // 20: control.v1.GetStackResponse.objects:type_name -> cluster.v1.ObjectSet
-	13, // 21: control.v1.GetStackResponse.progress:type_name -> control.v1.RevisionProgress
-	25, // 22: control.v1.GetStackSourceResponse.source:type_name -> cluster.v1.StackSource
-	0,  // 23: control.v1.RollbackStackRequest.on_drift:type_name -> control.v1.OnDrift
-	5,  // 24: control.v1.RollbackStackResponse.plan:type_name -> control.v1.StackPlan
-	31, // 25: control.v1.RestartStackResponse.services:type_name -> control.v1.ServiceView
-	27, // 26: control.v1.RemoveStackResponse.removed:type_name -> cluster.v1.ObjectRef
-	2,  // 27: control.v1.StackService.Apply:input_type -> control.v1.ApplyRequest
-	8,  // 28: control.v1.StackService.ListStacks:input_type -> control.v1.ListStacksRequest
-	11, // 29: control.v1.StackService.GetStack:input_type -> control.v1.GetStackRequest
-	14, // 30: control.v1.StackService.GetStackSource:input_type -> control.v1.GetStackSourceRequest
-	16, // 31: control.v1.StackService.RollbackStack:input_type -> control.v1.RollbackStackRequest
-	18, // 32: control.v1.StackService.RestartStack:input_type -> control.v1.RestartStackRequest
-	20, // 33: control.v1.StackService.RemoveStack:input_type -> control.v1.RemoveStackRequest
-	4,  // 34: control.v1.StackService.Apply:output_type -> control.v1.ApplyResponse
-	9,  // 35: control.v1.StackService.ListStacks:output_type -> control.v1.ListStacksResponse
-	12, // 36: control.v1.StackService.GetStack:output_type -> control.v1.GetStackResponse
-	15, // 37: control.v1.StackService.GetStackSource:output_type -> control.v1.GetStackSourceResponse
-	17, // 38: control.v1.StackService.RollbackStack:output_type -> control.v1.RollbackStackResponse
-	19, // 39: control.v1.StackService.RestartStack:output_type -> control.v1.RestartStackResponse
-	21, // 40: control.v1.StackService.RemoveStack:output_type -> control.v1.RemoveStackResponse
-	34, // [34:41] is the sub-list for method output_type
-	27, // [27:34] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	28, // 11: control.v1.StackPlan.warning_details:type_name -> control.v1.Warning
+	27, // 12: control.v1.PlannedObject.object:type_name -> cluster.v1.ObjectRef
+	29, // 13: control.v1.PlannedObject.action:type_name -> cluster.v1.ObjectChange.Action
+	7,  // 14: control.v1.PlannedObject.fields:type_name -> control.v1.FieldChange
+	7,  // 15: control.v1.PlannedObject.drift:type_name -> control.v1.FieldChange
+	30, // 16: control.v1.PlannedObject.slots:type_name -> control.v1.PlannedSlot
+	10, // 17: control.v1.ListStacksResponse.stacks:type_name -> control.v1.StackView
+	31, // 18: control.v1.StackView.stack:type_name -> cluster.v1.Stack
+	10, // 19: control.v1.GetStackResponse.stack:type_name -> control.v1.StackView
+	32, // 20: control.v1.GetStackResponse.services:type_name -> control.v1.ServiceView
+	23, // 21: control.v1.GetStackResponse.objects:type_name -> cluster.v1.ObjectSet
+	13, // 22: control.v1.GetStackResponse.progress:type_name -> control.v1.RevisionProgress
+	25, // 23: control.v1.GetStackSourceResponse.source:type_name -> cluster.v1.StackSource
+	0,  // 24: control.v1.RollbackStackRequest.on_drift:type_name -> control.v1.OnDrift
+	5,  // 25: control.v1.RollbackStackResponse.plan:type_name -> control.v1.StackPlan
+	32, // 26: control.v1.RestartStackResponse.services:type_name -> control.v1.ServiceView
+	28, // 27: control.v1.RestartStackResponse.warning_details:type_name -> control.v1.Warning
+	27, // 28: control.v1.RemoveStackResponse.removed:type_name -> cluster.v1.ObjectRef
+	2,  // 29: control.v1.StackService.Apply:input_type -> control.v1.ApplyRequest
+	8,  // 30: control.v1.StackService.ListStacks:input_type -> control.v1.ListStacksRequest
+	11, // 31: control.v1.StackService.GetStack:input_type -> control.v1.GetStackRequest
+	14, // 32: control.v1.StackService.GetStackSource:input_type -> control.v1.GetStackSourceRequest
+	16, // 33: control.v1.StackService.RollbackStack:input_type -> control.v1.RollbackStackRequest
+	18, // 34: control.v1.StackService.RestartStack:input_type -> control.v1.RestartStackRequest
+	20, // 35: control.v1.StackService.RemoveStack:input_type -> control.v1.RemoveStackRequest
+	4,  // 36: control.v1.StackService.Apply:output_type -> control.v1.ApplyResponse
+	9,  // 37: control.v1.StackService.ListStacks:output_type -> control.v1.ListStacksResponse
+	12, // 38: control.v1.StackService.GetStack:output_type -> control.v1.GetStackResponse
+	15, // 39: control.v1.StackService.GetStackSource:output_type -> control.v1.GetStackSourceResponse
+	17, // 40: control.v1.StackService.RollbackStack:output_type -> control.v1.RollbackStackResponse
+	19, // 41: control.v1.StackService.RestartStack:output_type -> control.v1.RestartStackResponse
+	21, // 42: control.v1.StackService.RemoveStack:output_type -> control.v1.RemoveStackResponse
+	36, // [36:43] is the sub-list for method output_type
+	29, // [29:36] is the sub-list for method input_type
+	29, // [29:29] is the sub-list for extension type_name
+	29, // [29:29] is the sub-list for extension extendee
+	0,  // [0:29] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_stack_proto_init() }
@@ -1825,6 +1848,7 @@ func file_control_v1_stack_proto_init() {
 		return
 	}
 	file_control_v1_service_proto_init()
+	file_control_v1_warning_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

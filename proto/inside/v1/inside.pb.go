@@ -1024,7 +1024,10 @@ type OpenSessionResponse struct {
 	Kind isOpenSessionResponse_Kind `protobuf_oneof:"kind"`
 	// pid accompanies session_id. If the session started a command, pid is the command's PID on the host. Otherwise
 	// it is 0.
-	Pid           uint32 `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
+	Pid uint32 `protobuf:"varint,6,opt,name=pid,proto3" json:"pid,omitempty"`
+	// program accompanies session_id if the session runs the command of a one-off task. It is the first word of that
+	// command, after the node has merged it with the image's.
+	Program       string `protobuf:"bytes,7,opt,name=program,proto3" json:"program,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1116,6 +1119,13 @@ func (x *OpenSessionResponse) GetPid() uint32 {
 		return x.Pid
 	}
 	return 0
+}
+
+func (x *OpenSessionResponse) GetProgram() string {
+	if x != nil {
+		return x.Program
+	}
+	return ""
 }
 
 type isOpenSessionResponse_Kind interface {
@@ -2539,7 +2549,7 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"privileged\"4\n" +
 	"\x04Size\x12\x18\n" +
 	"\acolumns\x18\x01 \x01(\rR\acolumns\x12\x12\n" +
-	"\x04rows\x18\x02 \x01(\rR\x04rows\"\xc5\x01\n" +
+	"\x04rows\x18\x02 \x01(\rR\x04rows\"\xdf\x01\n" +
 	"\x13OpenSessionResponse\x12\x1f\n" +
 	"\n" +
 	"session_id\x18\x01 \x01(\tH\x00R\tsessionId\x12\x18\n" +
@@ -2547,7 +2557,8 @@ const file_inside_v1_inside_proto_rawDesc = "" +
 	"\x06stderr\x18\x03 \x01(\fH\x00R\x06stderr\x12\x18\n" +
 	"\x06notice\x18\x04 \x01(\tH\x00R\x06notice\x12%\n" +
 	"\x04exit\x18\x05 \x01(\v2\x0f.inside.v1.ExitH\x00R\x04exit\x12\x10\n" +
-	"\x03pid\x18\x06 \x01(\rR\x03pidB\x06\n" +
+	"\x03pid\x18\x06 \x01(\rR\x03pid\x12\x18\n" +
+	"\aprogram\x18\a \x01(\tR\aprogramB\x06\n" +
 	"\x04kind\",\n" +
 	"\x04Exit\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\x05R\x04code\x12\x10\n" +

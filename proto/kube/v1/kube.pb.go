@@ -13,6 +13,7 @@ import (
 
 	_ "github.com/muster/muster/proto/call/v1"
 	v1 "github.com/muster/muster/proto/cluster/v1"
+	v11 "github.com/muster/muster/proto/control/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
@@ -270,9 +271,11 @@ type WriteDocumentsResponse struct {
 	Index    uint64   `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Warnings []string `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// balancers are the written balancers, with their VIPs and published ports.
-	Balancers     []*v1.Balancer `protobuf:"bytes,3,rep,name=balancers,proto3" json:"balancers,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Balancers []*v1.Balancer `protobuf:"bytes,3,rep,name=balancers,proto3" json:"balancers,omitempty"`
+	// warning_details describe entries of warnings.
+	WarningDetails []*v11.Warning `protobuf:"bytes,180,rep,name=warning_details,json=warningDetails,proto3" json:"warning_details,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *WriteDocumentsResponse) Reset() {
@@ -322,6 +325,13 @@ func (x *WriteDocumentsResponse) GetWarnings() []string {
 func (x *WriteDocumentsResponse) GetBalancers() []*v1.Balancer {
 	if x != nil {
 		return x.Balancers
+	}
+	return nil
+}
+
+func (x *WriteDocumentsResponse) GetWarningDetails() []*v11.Warning {
+	if x != nil {
+		return x.WarningDetails
 	}
 	return nil
 }
@@ -781,7 +791,7 @@ var File_kube_v1_kube_proto protoreflect.FileDescriptor
 
 const file_kube_v1_kube_proto_rawDesc = "" +
 	"\n" +
-	"\x12kube/v1/kube.proto\x12\akube.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x19cluster/v1/balancer.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\"\x8a\x01\n" +
+	"\x12kube/v1/kube.proto\x12\akube.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x19cluster/v1/balancer.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/node.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x17cluster/v1/volume.proto\x1a\x18control/v1/warning.proto\x1a\x1egoogle/protobuf/duration.proto\"\x8a\x01\n" +
 	"\x14WriteVolatileRequest\x120\n" +
 	"\bdocument\x18\x01 \x01(\v2\x14.cluster.v1.DocumentR\bdocument\x12'\n" +
 	"\x0fneeds_namespace\x18\x02 \x01(\bR\x0eneedsNamespace\x12\x17\n" +
@@ -809,11 +819,12 @@ const file_kube_v1_kube_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aY\n" +
 	"\x11TaskMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12.\n" +
-	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.TaskMetadataR\x05value:\x028\x01\"~\n" +
+	"\x05value\x18\x02 \x01(\v2\x18.cluster.v1.TaskMetadataR\x05value:\x028\x01\"\xbd\x01\n" +
 	"\x16WriteDocumentsResponse\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x122\n" +
-	"\tbalancers\x18\x03 \x03(\v2\x14.cluster.v1.BalancerR\tbalancers\"\x99\x01\n" +
+	"\tbalancers\x18\x03 \x03(\v2\x14.cluster.v1.BalancerR\tbalancers\x12=\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"\x99\x01\n" +
 	"\x10AuthorizeRequest\x12\x14\n" +
 	"\x05stack\x18\x01 \x01(\tR\x05stack\x12\x1a\n" +
 	"\bresource\x18\x02 \x01(\tR\bresource\x12\x12\n" +
@@ -895,11 +906,12 @@ var (
 		(*v1.ObjectRef)(nil),            // 13: cluster.v1.ObjectRef
 		(*durationpb.Duration)(nil),     // 14: google.protobuf.Duration
 		(*v1.Balancer)(nil),             // 15: cluster.v1.Balancer
-		(*v1.Service)(nil),              // 16: cluster.v1.Service
-		(*v1.Task)(nil),                 // 17: cluster.v1.Task
-		(*v1.Node)(nil),                 // 18: cluster.v1.Node
-		(*v1.Volume)(nil),               // 19: cluster.v1.Volume
-		(*v1.TaskMetadata)(nil),         // 20: cluster.v1.TaskMetadata
+		(*v11.Warning)(nil),             // 16: control.v1.Warning
+		(*v1.Service)(nil),              // 17: cluster.v1.Service
+		(*v1.Task)(nil),                 // 18: cluster.v1.Task
+		(*v1.Node)(nil),                 // 19: cluster.v1.Node
+		(*v1.Volume)(nil),               // 20: cluster.v1.Volume
+		(*v1.TaskMetadata)(nil),         // 21: cluster.v1.TaskMetadata
 	}
 )
 
@@ -914,29 +926,30 @@ var file_kube_v1_kube_proto_depIdxs = []int32{
 	9,  // 7: kube.v1.WriteDocumentsRequest.task_metadata:type_name -> kube.v1.WriteDocumentsRequest.TaskMetadataEntry
 	14, // 8: kube.v1.WriteDocumentsRequest.stop_grace:type_name -> google.protobuf.Duration
 	15, // 9: kube.v1.WriteDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
-	4,  // 10: kube.v1.AuthorizeRequest.action:type_name -> kube.v1.Action
-	10, // 11: kube.v1.FollowDocumentsResponse.documents:type_name -> cluster.v1.Document
-	16, // 12: kube.v1.FollowDocumentsResponse.services:type_name -> cluster.v1.Service
-	17, // 13: kube.v1.FollowDocumentsResponse.tasks:type_name -> cluster.v1.Task
-	15, // 14: kube.v1.FollowDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
-	18, // 15: kube.v1.FollowDocumentsResponse.nodes:type_name -> cluster.v1.Node
-	19, // 16: kube.v1.FollowDocumentsResponse.volumes:type_name -> cluster.v1.Volume
-	20, // 17: kube.v1.WriteDocumentsRequest.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	1,  // 18: kube.v1.KubeService.WriteDocuments:input_type -> kube.v1.WriteDocumentsRequest
-	3,  // 19: kube.v1.KubeService.AuthorizeRead:input_type -> kube.v1.AuthorizeRequest
-	3,  // 20: kube.v1.KubeService.AuthorizeSecretRead:input_type -> kube.v1.AuthorizeRequest
-	6,  // 21: kube.v1.KubeService.FollowDocuments:input_type -> kube.v1.FollowDocumentsRequest
-	0,  // 22: kube.v1.VolatileService.WriteVolatile:input_type -> kube.v1.WriteVolatileRequest
-	2,  // 23: kube.v1.KubeService.WriteDocuments:output_type -> kube.v1.WriteDocumentsResponse
-	5,  // 24: kube.v1.KubeService.AuthorizeRead:output_type -> kube.v1.AuthorizeResponse
-	5,  // 25: kube.v1.KubeService.AuthorizeSecretRead:output_type -> kube.v1.AuthorizeResponse
-	7,  // 26: kube.v1.KubeService.FollowDocuments:output_type -> kube.v1.FollowDocumentsResponse
-	2,  // 27: kube.v1.VolatileService.WriteVolatile:output_type -> kube.v1.WriteDocumentsResponse
-	23, // [23:28] is the sub-list for method output_type
-	18, // [18:23] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	16, // 10: kube.v1.WriteDocumentsResponse.warning_details:type_name -> control.v1.Warning
+	4,  // 11: kube.v1.AuthorizeRequest.action:type_name -> kube.v1.Action
+	10, // 12: kube.v1.FollowDocumentsResponse.documents:type_name -> cluster.v1.Document
+	17, // 13: kube.v1.FollowDocumentsResponse.services:type_name -> cluster.v1.Service
+	18, // 14: kube.v1.FollowDocumentsResponse.tasks:type_name -> cluster.v1.Task
+	15, // 15: kube.v1.FollowDocumentsResponse.balancers:type_name -> cluster.v1.Balancer
+	19, // 16: kube.v1.FollowDocumentsResponse.nodes:type_name -> cluster.v1.Node
+	20, // 17: kube.v1.FollowDocumentsResponse.volumes:type_name -> cluster.v1.Volume
+	21, // 18: kube.v1.WriteDocumentsRequest.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	1,  // 19: kube.v1.KubeService.WriteDocuments:input_type -> kube.v1.WriteDocumentsRequest
+	3,  // 20: kube.v1.KubeService.AuthorizeRead:input_type -> kube.v1.AuthorizeRequest
+	3,  // 21: kube.v1.KubeService.AuthorizeSecretRead:input_type -> kube.v1.AuthorizeRequest
+	6,  // 22: kube.v1.KubeService.FollowDocuments:input_type -> kube.v1.FollowDocumentsRequest
+	0,  // 23: kube.v1.VolatileService.WriteVolatile:input_type -> kube.v1.WriteVolatileRequest
+	2,  // 24: kube.v1.KubeService.WriteDocuments:output_type -> kube.v1.WriteDocumentsResponse
+	5,  // 25: kube.v1.KubeService.AuthorizeRead:output_type -> kube.v1.AuthorizeResponse
+	5,  // 26: kube.v1.KubeService.AuthorizeSecretRead:output_type -> kube.v1.AuthorizeResponse
+	7,  // 27: kube.v1.KubeService.FollowDocuments:output_type -> kube.v1.FollowDocumentsResponse
+	2,  // 28: kube.v1.VolatileService.WriteVolatile:output_type -> kube.v1.WriteDocumentsResponse
+	24, // [24:29] is the sub-list for method output_type
+	19, // [19:24] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_kube_v1_kube_proto_init() }

@@ -116,7 +116,7 @@ func shallowTask(t *clusterpb.Task) *clusterpb.Task {
 		Metadata: t.GetMetadata(), AssignedAt: t.GetAssignedAt(), StopGrace: t.GetStopGrace(),
 		ListenedPorts: t.GetListenedPorts(), ProgressDeadline: t.GetProgressDeadline(), ReadyChangedAt: t.GetReadyChangedAt(),
 		ListenDelay: t.GetListenDelay(), PortsChangedAt: t.GetPortsChangedAt(), SkipDrain: t.GetSkipDrain(),
-		PriorRejections: t.GetPriorRejections(),
+		PriorRejections: t.GetPriorRejections(), RemovedService: t.GetRemovedService(),
 	}
 	c.ProtoReflect().SetUnknown(t.ProtoReflect().GetUnknown())
 	return c

@@ -149,7 +149,10 @@ type File struct {
 	Spec      *FileSpec              `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`
 	// revisions are the retained revisions, oldest first. The last is the current revision. The others are
 	// still used by a service, its history or a task.
-	Revisions     []*FileRevision `protobuf:"bytes,6,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	Revisions []*FileRevision `protobuf:"bytes,6,rep,name=revisions,proto3" json:"revisions,omitempty"`
+	// removed marks a secret or config that a user has removed while a task or a service's history still used it. It is
+	// not listed and its name is free. The record is deleted with its last user.
+	Removed       bool `protobuf:"varint,7,opt,name=removed,proto3" json:"removed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -224,6 +227,13 @@ func (x *File) GetRevisions() []*FileRevision {
 		return x.Revisions
 	}
 	return nil
+}
+
+func (x *File) GetRemoved() bool {
+	if x != nil {
+		return x.Removed
+	}
+	return false
 }
 
 // FileSpec is the user-defined part of a secret or config.
@@ -905,7 +915,7 @@ var File_cluster_v1_file_proto protoreflect.FileDescriptor
 const file_cluster_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/file.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x02\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa8\x02\n" +
 	"\x04File\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -914,7 +924,8 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"updated_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\tupdatedAt\x12(\n" +
 	"\x04spec\x18\x05 \x01(\v2\x14.cluster.v1.FileSpecR\x04spec\x126\n" +
-	"\trevisions\x18\x06 \x03(\v2\x18.cluster.v1.FileRevisionR\trevisions\"\xb5\x02\n" +
+	"\trevisions\x18\x06 \x03(\v2\x18.cluster.v1.FileRevisionR\trevisions\x12\x1e\n" +
+	"\aremoved\x18\a \x01(\bB\x04\xe0\xf9\x18\aR\aremoved\"\xb5\x02\n" +
 	"\bFileSpec\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x128\n" +

@@ -192,7 +192,7 @@ func (x TaskStatus_Failure) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskStatus_Failure.Descriptor instead.
 func (TaskStatus_Failure) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 0}
 }
 
 // Reason identifies some values of err more precisely than the failure field does.
@@ -244,7 +244,7 @@ func (x TaskStatus_Reason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskStatus_Reason.Descriptor instead.
 func (TaskStatus_Reason) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 1}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 1}
 }
 
 // Rejection is a reason why the scheduler rejects a node.
@@ -333,7 +333,7 @@ func (x TaskStatus_Rejection) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use TaskStatus_Rejection.Descriptor instead.
 func (TaskStatus_Rejection) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2, 2}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 2}
 }
 
 type ContainerEvent_Kind int32
@@ -398,7 +398,7 @@ func (x ContainerEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerEvent_Kind.Descriptor instead.
 func (ContainerEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{4, 0}
 }
 
 type ContainerStatus_State int32
@@ -456,7 +456,7 @@ func (x ContainerStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ContainerStatus_State.Descriptor instead.
 func (ContainerStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{4, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{5, 0}
 }
 
 type HealthStatus_State int32
@@ -508,7 +508,7 @@ func (x HealthStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HealthStatus_State.Descriptor instead.
 func (HealthStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{6, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{7, 0}
 }
 
 // Task is one attempt to run one slot of a service on one node. A task in a terminal state never runs again;
@@ -623,8 +623,10 @@ type Task struct {
 	SkipDrain bool `protobuf:"varint,143,opt,name=skip_drain,json=skipDrain,proto3" json:"skip_drain,omitempty"`
 	// prior_rejections are the TaskStatus.rejections of the task that a rollout has replaced with this one.
 	PriorRejections []TaskStatus_Rejection `protobuf:"varint,150,rep,packed,name=prior_rejections,json=priorRejections,proto3,enum=cluster.v1.TaskStatus_Rejection" json:"prior_rejections,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// removed_service is set when the task's service is removed.
+	RemovedService *RemovedService `protobuf:"bytes,160,opt,name=removed_service,json=removedService,proto3" json:"removed_service,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Task) Reset() {
@@ -979,6 +981,59 @@ func (x *Task) GetPriorRejections() []TaskStatus_Rejection {
 	return nil
 }
 
+func (x *Task) GetRemovedService() *RemovedService {
+	if x != nil {
+		return x.RemovedService
+	}
+	return nil
+}
+
+// RemovedService keeps a task in the scope of its service's owners until the task is deleted.
+type RemovedService struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// labels are the service's labels at its removal.
+	Labels        map[string]string `protobuf:"bytes,1,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemovedService) Reset() {
+	*x = RemovedService{}
+	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemovedService) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemovedService) ProtoMessage() {}
+
+func (x *RemovedService) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemovedService.ProtoReflect.Descriptor instead.
+func (*RemovedService) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RemovedService) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 // TaskMetadata contains all labels and annotations of a workload's pod. They replace those of the pod's template, and
 // TaskSpec.labels. The values contain no templates.
 type TaskMetadata struct {
@@ -995,7 +1050,7 @@ type TaskMetadata struct {
 
 func (x *TaskMetadata) Reset() {
 	*x = TaskMetadata{}
-	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	mi := &file_cluster_v1_task_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1062,7 @@ func (x *TaskMetadata) String() string {
 func (*TaskMetadata) ProtoMessage() {}
 
 func (x *TaskMetadata) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[1]
+	mi := &file_cluster_v1_task_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1075,7 @@ func (x *TaskMetadata) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskMetadata.ProtoReflect.Descriptor instead.
 func (*TaskMetadata) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TaskMetadata) GetLabels() map[string]string {
@@ -1096,7 +1151,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[2]
+	mi := &file_cluster_v1_task_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1163,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[2]
+	mi := &file_cluster_v1_task_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1176,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *TaskStatus) GetState() TaskState {
@@ -1256,7 +1311,7 @@ type ContainerEvent struct {
 
 func (x *ContainerEvent) Reset() {
 	*x = ContainerEvent{}
-	mi := &file_cluster_v1_task_proto_msgTypes[3]
+	mi := &file_cluster_v1_task_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1268,7 +1323,7 @@ func (x *ContainerEvent) String() string {
 func (*ContainerEvent) ProtoMessage() {}
 
 func (x *ContainerEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[3]
+	mi := &file_cluster_v1_task_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1281,7 +1336,7 @@ func (x *ContainerEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerEvent.ProtoReflect.Descriptor instead.
 func (*ContainerEvent) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ContainerEvent) GetKind() ContainerEvent_Kind {
@@ -1390,7 +1445,7 @@ type ContainerStatus struct {
 
 func (x *ContainerStatus) Reset() {
 	*x = ContainerStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[4]
+	mi := &file_cluster_v1_task_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1402,7 +1457,7 @@ func (x *ContainerStatus) String() string {
 func (*ContainerStatus) ProtoMessage() {}
 
 func (x *ContainerStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[4]
+	mi := &file_cluster_v1_task_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1415,7 +1470,7 @@ func (x *ContainerStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerStatus.ProtoReflect.Descriptor instead.
 func (*ContainerStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{4}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ContainerStatus) GetId() string {
@@ -1601,7 +1656,7 @@ type ContainerExit struct {
 
 func (x *ContainerExit) Reset() {
 	*x = ContainerExit{}
-	mi := &file_cluster_v1_task_proto_msgTypes[5]
+	mi := &file_cluster_v1_task_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1668,7 @@ func (x *ContainerExit) String() string {
 func (*ContainerExit) ProtoMessage() {}
 
 func (x *ContainerExit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[5]
+	mi := &file_cluster_v1_task_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1681,7 @@ func (x *ContainerExit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerExit.ProtoReflect.Descriptor instead.
 func (*ContainerExit) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{5}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ContainerExit) GetExitCode() int32 {
@@ -1706,7 +1761,7 @@ type HealthStatus struct {
 
 func (x *HealthStatus) Reset() {
 	*x = HealthStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[6]
+	mi := &file_cluster_v1_task_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1718,7 +1773,7 @@ func (x *HealthStatus) String() string {
 func (*HealthStatus) ProtoMessage() {}
 
 func (x *HealthStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[6]
+	mi := &file_cluster_v1_task_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1731,7 +1786,7 @@ func (x *HealthStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthStatus.ProtoReflect.Descriptor instead.
 func (*HealthStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{6}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HealthStatus) GetState() HealthStatus_State {
@@ -1770,7 +1825,7 @@ type HealthResult struct {
 
 func (x *HealthResult) Reset() {
 	*x = HealthResult{}
-	mi := &file_cluster_v1_task_proto_msgTypes[7]
+	mi := &file_cluster_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1837,7 @@ func (x *HealthResult) String() string {
 func (*HealthResult) ProtoMessage() {}
 
 func (x *HealthResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[7]
+	mi := &file_cluster_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1850,7 @@ func (x *HealthResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthResult.ProtoReflect.Descriptor instead.
 func (*HealthResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HealthResult) GetStart() *timestamppb.Timestamp {
@@ -1831,7 +1886,7 @@ var File_cluster_v1_task_proto protoreflect.FileDescriptor
 const file_cluster_v1_task_proto_rawDesc = "" +
 	"\n" +
 	"\x15cluster/v1/task.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x11\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/network.proto\x1a\x18cluster/v1/service.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd4\x11\n" +
 	"\x04Task\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
@@ -1889,8 +1944,14 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x10ports_changed_at\x18\x8e\x01 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\x0eportsChangedAt\x12$\n" +
 	"\n" +
 	"skip_drain\x18\x8f\x01 \x01(\bB\x04\xe0\xf9\x18\x06R\tskipDrain\x12R\n" +
-	"\x10prior_rejections\x18\x96\x01 \x03(\x0e2 .cluster.v1.TaskStatus.RejectionB\x04\xe0\xf9\x18\aR\x0fpriorRejections\x1a@\n" +
+	"\x10prior_rejections\x18\x96\x01 \x03(\x0e2 .cluster.v1.TaskStatus.RejectionB\x04\xe0\xf9\x18\aR\x0fpriorRejections\x12J\n" +
+	"\x0fremoved_service\x18\xa0\x01 \x01(\v2\x1a.cluster.v1.RemovedServiceB\x04\xe0\xf9\x18\aR\x0eremovedService\x1a@\n" +
 	"\x12ServiceLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8b\x01\n" +
+	"\x0eRemovedService\x12>\n" +
+	"\x06labels\x18\x01 \x03(\v2&.cluster.v1.RemovedService.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xd5\x02\n" +
 	"\fTaskMetadata\x12<\n" +
@@ -2077,7 +2138,7 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
+	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 13)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
 		TaskStatus_Failure(0),         // 1: cluster.v1.TaskStatus.Failure
@@ -2087,85 +2148,89 @@ var (
 		ContainerStatus_State(0),      // 5: cluster.v1.ContainerStatus.State
 		HealthStatus_State(0),         // 6: cluster.v1.HealthStatus.State
 		(*Task)(nil),                  // 7: cluster.v1.Task
-		(*TaskMetadata)(nil),          // 8: cluster.v1.TaskMetadata
-		(*TaskStatus)(nil),            // 9: cluster.v1.TaskStatus
-		(*ContainerEvent)(nil),        // 10: cluster.v1.ContainerEvent
-		(*ContainerStatus)(nil),       // 11: cluster.v1.ContainerStatus
-		(*ContainerExit)(nil),         // 12: cluster.v1.ContainerExit
-		(*HealthStatus)(nil),          // 13: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 14: cluster.v1.HealthResult
-		nil,                           // 15: cluster.v1.Task.ServiceLabelsEntry
-		nil,                           // 16: cluster.v1.TaskMetadata.LabelsEntry
-		nil,                           // 17: cluster.v1.TaskMetadata.AnnotationsEntry
-		(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 19: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 20: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 21: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 22: cluster.v1.Port
-		(*Attachment)(nil),            // 23: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 24: cluster.v1.GenericResource
-		(*durationpb.Duration)(nil),   // 25: google.protobuf.Duration
+		(*RemovedService)(nil),        // 8: cluster.v1.RemovedService
+		(*TaskMetadata)(nil),          // 9: cluster.v1.TaskMetadata
+		(*TaskStatus)(nil),            // 10: cluster.v1.TaskStatus
+		(*ContainerEvent)(nil),        // 11: cluster.v1.ContainerEvent
+		(*ContainerStatus)(nil),       // 12: cluster.v1.ContainerStatus
+		(*ContainerExit)(nil),         // 13: cluster.v1.ContainerExit
+		(*HealthStatus)(nil),          // 14: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 15: cluster.v1.HealthResult
+		nil,                           // 16: cluster.v1.Task.ServiceLabelsEntry
+		nil,                           // 17: cluster.v1.RemovedService.LabelsEntry
+		nil,                           // 18: cluster.v1.TaskMetadata.LabelsEntry
+		nil,                           // 19: cluster.v1.TaskMetadata.AnnotationsEntry
+		(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 21: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 22: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 23: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 24: cluster.v1.Port
+		(*Attachment)(nil),            // 25: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 26: cluster.v1.GenericResource
+		(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	18, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	15, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	19, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	20, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	21, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	22, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	23, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	24, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	20, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	16, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	21, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	22, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	23, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	24, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	25, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	26, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	18, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	18, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
-	9,  // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	18, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
-	18, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
-	18, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
-	8,  // 15: cluster.v1.Task.metadata:type_name -> cluster.v1.TaskMetadata
-	18, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
-	25, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
-	25, // 18: cluster.v1.Task.progress_deadline:type_name -> google.protobuf.Duration
-	18, // 19: cluster.v1.Task.ready_changed_at:type_name -> google.protobuf.Timestamp
-	25, // 20: cluster.v1.Task.listen_delay:type_name -> google.protobuf.Duration
-	18, // 21: cluster.v1.Task.ports_changed_at:type_name -> google.protobuf.Timestamp
+	20, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	20, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	10, // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
+	20, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	20, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
+	20, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
+	9,  // 15: cluster.v1.Task.metadata:type_name -> cluster.v1.TaskMetadata
+	20, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
+	27, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
+	27, // 18: cluster.v1.Task.progress_deadline:type_name -> google.protobuf.Duration
+	20, // 19: cluster.v1.Task.ready_changed_at:type_name -> google.protobuf.Timestamp
+	27, // 20: cluster.v1.Task.listen_delay:type_name -> google.protobuf.Duration
+	20, // 21: cluster.v1.Task.ports_changed_at:type_name -> google.protobuf.Timestamp
 	3,  // 22: cluster.v1.Task.prior_rejections:type_name -> cluster.v1.TaskStatus.Rejection
-	16, // 23: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
-	17, // 24: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
-	0,  // 25: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	18, // 26: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	18, // 27: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
-	11, // 28: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	22, // 29: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	13, // 30: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
-	1,  // 31: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
-	2,  // 32: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
-	10, // 33: cluster.v1.TaskStatus.events:type_name -> cluster.v1.ContainerEvent
-	3,  // 34: cluster.v1.TaskStatus.rejections:type_name -> cluster.v1.TaskStatus.Rejection
-	4,  // 35: cluster.v1.ContainerEvent.kind:type_name -> cluster.v1.ContainerEvent.Kind
-	18, // 36: cluster.v1.ContainerEvent.first_at:type_name -> google.protobuf.Timestamp
-	18, // 37: cluster.v1.ContainerEvent.last_at:type_name -> google.protobuf.Timestamp
-	5,  // 38: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
-	18, // 39: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
-	18, // 40: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
-	13, // 41: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
-	13, // 42: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
-	18, // 43: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
-	12, // 44: cluster.v1.ContainerStatus.last_exit:type_name -> cluster.v1.ContainerExit
-	18, // 45: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
-	18, // 46: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
-	1,  // 47: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
-	6,  // 48: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	14, // 49: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	18, // 50: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	18, // 51: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	52, // [52:52] is the sub-list for method output_type
-	52, // [52:52] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	8,  // 23: cluster.v1.Task.removed_service:type_name -> cluster.v1.RemovedService
+	17, // 24: cluster.v1.RemovedService.labels:type_name -> cluster.v1.RemovedService.LabelsEntry
+	18, // 25: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
+	19, // 26: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
+	0,  // 27: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
+	20, // 28: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	20, // 29: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	12, // 30: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
+	24, // 31: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	14, // 32: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	1,  // 33: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
+	2,  // 34: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
+	11, // 35: cluster.v1.TaskStatus.events:type_name -> cluster.v1.ContainerEvent
+	3,  // 36: cluster.v1.TaskStatus.rejections:type_name -> cluster.v1.TaskStatus.Rejection
+	4,  // 37: cluster.v1.ContainerEvent.kind:type_name -> cluster.v1.ContainerEvent.Kind
+	20, // 38: cluster.v1.ContainerEvent.first_at:type_name -> google.protobuf.Timestamp
+	20, // 39: cluster.v1.ContainerEvent.last_at:type_name -> google.protobuf.Timestamp
+	5,  // 40: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
+	20, // 41: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	20, // 42: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	14, // 43: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	14, // 44: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	20, // 45: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
+	13, // 46: cluster.v1.ContainerStatus.last_exit:type_name -> cluster.v1.ContainerExit
+	20, // 47: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
+	20, // 48: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
+	1,  // 49: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
+	6,  // 50: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	15, // 51: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	20, // 52: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	20, // 53: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	54, // [54:54] is the sub-list for method output_type
+	54, // [54:54] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -2182,7 +2247,7 @@ func file_cluster_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

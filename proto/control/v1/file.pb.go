@@ -610,9 +610,12 @@ func (x *UpdateFileResponse) GetFile() *FileView {
 }
 
 type RemoveFileRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Kind          v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
-	File          string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  v1.FileKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=cluster.v1.FileKind" json:"kind,omitempty"`
+	File  string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`
+	// keep_needed allows the removal if only tasks or earlier specs use the secret or config. They keep its content for as
+	// long as they exist. The field has no effect before state format 7.
+	KeepNeeded    bool `protobuf:"varint,3,opt,name=keep_needed,json=keepNeeded,proto3" json:"keep_needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -659,6 +662,13 @@ func (x *RemoveFileRequest) GetFile() string {
 		return x.File
 	}
 	return ""
+}
+
+func (x *RemoveFileRequest) GetKeepNeeded() bool {
+	if x != nil {
+		return x.KeepNeeded
+	}
+	return false
 }
 
 type RemoveFileResponse struct {
@@ -752,10 +762,12 @@ const file_control_v1_file_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\">\n" +
 	"\x12UpdateFileResponse\x12(\n" +
-	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\"]\n" +
+	"\x04file\x18\x01 \x01(\v2\x14.control.v1.FileViewR\x04file\"~\n" +
 	"\x11RemoveFileRequest\x12.\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindB\x04\xe0\xf3\x18\x01R\x04kind\x12\x18\n" +
-	"\x04file\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04file\"$\n" +
+	"\x04file\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04file\x12\x1f\n" +
+	"\vkeep_needed\x18\x03 \x01(\bR\n" +
+	"keepNeeded\"$\n" +
 	"\x12RemoveFileResponse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id2\xa1\x04\n" +
 	"\vFileService\x12i\n" +

@@ -1156,7 +1156,10 @@ type UpdateServiceRequest struct {
 	// remove_logins removes the stored registry logins. The logins in the request still apply.
 	RemoveLogins bool `protobuf:"varint,70,opt,name=remove_logins,json=removeLogins,proto3" json:"remove_logins,omitempty"`
 	// docker_form is set by the Engine API. It needs state format 3.
-	DockerForm    *v1.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	DockerForm *v1.DockerForm `protobuf:"bytes,41,opt,name=docker_form,json=dockerForm,proto3" json:"docker_form,omitempty"`
+	// added_files are the secrets and configs of spec that the user has added or replaced in this update. After a rollback,
+	// a service may use a removed secret or config. It switches to a new one of the same name only if that is listed here.
+	AddedFiles    []*v1.FileReference `protobuf:"bytes,80,rep,name=added_files,json=addedFiles,proto3" json:"added_files,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1271,6 +1274,13 @@ func (x *UpdateServiceRequest) GetRemoveLogins() bool {
 func (x *UpdateServiceRequest) GetDockerForm() *v1.DockerForm {
 	if x != nil {
 		return x.DockerForm
+	}
+	return nil
+}
+
+func (x *UpdateServiceRequest) GetAddedFiles() []*v1.FileReference {
+	if x != nil {
+		return x.AddedFiles
 	}
 	return nil
 }
@@ -2267,7 +2277,7 @@ var File_control_v1_service_proto protoreflect.FileDescriptor
 const file_control_v1_service_proto_rawDesc = "" +
 	"\n" +
 	"\x18control/v1/service.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x18control/v1/warning.proto\"\xd4\x01\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/docker.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/service.proto\x1a\x15cluster/v1/task.proto\x1a\x18control/v1/warning.proto\"\xd4\x01\n" +
 	"\x13ListServicesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
@@ -2334,7 +2344,7 @@ const file_control_v1_service_proto_rawDesc = "" +
 	"\x15CreateServiceResponse\x12-\n" +
 	"\aservice\x18\x01 \x01(\v2\x13.cluster.v1.ServiceR\aservice\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\x12=\n" +
-	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"\xf4\x04\n" +
+	"\x0fwarning_details\x18\xb4\x01 \x03(\v2\x13.control.v1.WarningR\x0ewarningDetails\"\xb0\x05\n" +
 	"\x14UpdateServiceRequest\x12\x1e\n" +
 	"\aservice\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\aservice\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x121\n" +
@@ -2350,7 +2360,9 @@ const file_control_v1_service_proto_rawDesc = "" +
 	" \x01(\x0e2*.control.v1.UpdateServiceRequest.LoginFromR\tloginFrom\x12#\n" +
 	"\rremove_logins\x18F \x01(\bR\fremoveLogins\x127\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormR\n" +
-	"dockerForm\"Z\n" +
+	"dockerForm\x12:\n" +
+	"\vadded_files\x18P \x03(\v2\x19.cluster.v1.FileReferenceR\n" +
+	"addedFiles\"Z\n" +
 	"\tLoginFrom\x12\x1a\n" +
 	"\x16LOGIN_FROM_UNSPECIFIED\x10\x00\x12\x13\n" +
 	"\x0fLOGIN_FROM_SPEC\x10\x01\x12\x1c\n" +
@@ -2510,8 +2522,9 @@ var (
 		(*v1.Platform)(nil),               // 36: cluster.v1.Platform
 		(*v1.DockerForm)(nil),             // 37: cluster.v1.DockerForm
 		(*Warning)(nil),                   // 38: control.v1.Warning
-		(*v1.Task)(nil),                   // 39: cluster.v1.Task
-		(*v1.SlotUpdate)(nil),             // 40: cluster.v1.SlotUpdate
+		(*v1.FileReference)(nil),          // 39: cluster.v1.FileReference
+		(*v1.Task)(nil),                   // 40: cluster.v1.Task
+		(*v1.SlotUpdate)(nil),             // 41: cluster.v1.SlotUpdate
 	}
 )
 
@@ -2534,53 +2547,54 @@ var file_control_v1_service_proto_depIdxs = []int32{
 	36, // 15: control.v1.UpdateServiceRequest.platforms:type_name -> cluster.v1.Platform
 	1,  // 16: control.v1.UpdateServiceRequest.login_from:type_name -> control.v1.UpdateServiceRequest.LoginFrom
 	37, // 17: control.v1.UpdateServiceRequest.docker_form:type_name -> cluster.v1.DockerForm
-	34, // 18: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
-	19, // 19: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
-	38, // 20: control.v1.UpdateServiceResponse.warning_details:type_name -> control.v1.Warning
-	34, // 21: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
-	38, // 22: control.v1.ScaleServiceResponse.warning_details:type_name -> control.v1.Warning
-	34, // 23: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
-	38, // 24: control.v1.RollbackServiceResponse.warning_details:type_name -> control.v1.Warning
-	2,  // 25: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
-	34, // 26: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
-	34, // 27: control.v1.ControlRolloutResponse.others:type_name -> cluster.v1.Service
-	38, // 28: control.v1.ControlRolloutResponse.warning_details:type_name -> control.v1.Warning
-	34, // 29: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
-	38, // 30: control.v1.RemoveServiceResponse.warning_details:type_name -> control.v1.Warning
-	34, // 31: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
-	39, // 32: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
-	40, // 33: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
-	3,  // 34: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
-	6,  // 35: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
-	8,  // 36: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
-	12, // 37: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
-	15, // 38: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
-	17, // 39: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
-	20, // 40: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
-	22, // 41: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
-	24, // 42: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
-	26, // 43: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
-	28, // 44: control.v1.ServiceService.RemoveRun:input_type -> control.v1.RemoveRunRequest
-	30, // 45: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
-	32, // 46: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
-	4,  // 47: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
-	7,  // 48: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
-	9,  // 49: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
-	13, // 50: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
-	16, // 51: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
-	18, // 52: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
-	21, // 53: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
-	23, // 54: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
-	25, // 55: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
-	27, // 56: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
-	29, // 57: control.v1.ServiceService.RemoveRun:output_type -> control.v1.RemoveRunResponse
-	31, // 58: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
-	33, // 59: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
-	47, // [47:60] is the sub-list for method output_type
-	34, // [34:47] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	39, // 18: control.v1.UpdateServiceRequest.added_files:type_name -> cluster.v1.FileReference
+	34, // 19: control.v1.UpdateServiceResponse.service:type_name -> cluster.v1.Service
+	19, // 20: control.v1.UpdateServiceResponse.plan:type_name -> control.v1.PlannedSlot
+	38, // 21: control.v1.UpdateServiceResponse.warning_details:type_name -> control.v1.Warning
+	34, // 22: control.v1.ScaleServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 23: control.v1.ScaleServiceResponse.warning_details:type_name -> control.v1.Warning
+	34, // 24: control.v1.RollbackServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 25: control.v1.RollbackServiceResponse.warning_details:type_name -> control.v1.Warning
+	2,  // 26: control.v1.ControlRolloutRequest.action:type_name -> control.v1.ControlRolloutRequest.Action
+	34, // 27: control.v1.ControlRolloutResponse.service:type_name -> cluster.v1.Service
+	34, // 28: control.v1.ControlRolloutResponse.others:type_name -> cluster.v1.Service
+	38, // 29: control.v1.ControlRolloutResponse.warning_details:type_name -> control.v1.Warning
+	34, // 30: control.v1.RunServiceResponse.service:type_name -> cluster.v1.Service
+	38, // 31: control.v1.RemoveServiceResponse.warning_details:type_name -> control.v1.Warning
+	34, // 32: control.v1.FollowServiceResponse.service:type_name -> cluster.v1.Service
+	40, // 33: control.v1.FollowServiceResponse.tasks:type_name -> cluster.v1.Task
+	41, // 34: control.v1.FollowServiceResponse.progress:type_name -> cluster.v1.SlotUpdate
+	3,  // 35: control.v1.ServiceService.ListServices:input_type -> control.v1.ListServicesRequest
+	6,  // 36: control.v1.ServiceService.GetService:input_type -> control.v1.GetServiceRequest
+	8,  // 37: control.v1.ServiceService.ExplainService:input_type -> control.v1.ExplainServiceRequest
+	12, // 38: control.v1.ServiceService.RebalanceService:input_type -> control.v1.RebalanceServiceRequest
+	15, // 39: control.v1.ServiceService.CreateService:input_type -> control.v1.CreateServiceRequest
+	17, // 40: control.v1.ServiceService.UpdateService:input_type -> control.v1.UpdateServiceRequest
+	20, // 41: control.v1.ServiceService.ScaleService:input_type -> control.v1.ScaleServiceRequest
+	22, // 42: control.v1.ServiceService.RollbackService:input_type -> control.v1.RollbackServiceRequest
+	24, // 43: control.v1.ServiceService.ControlRollout:input_type -> control.v1.ControlRolloutRequest
+	26, // 44: control.v1.ServiceService.RunService:input_type -> control.v1.RunServiceRequest
+	28, // 45: control.v1.ServiceService.RemoveRun:input_type -> control.v1.RemoveRunRequest
+	30, // 46: control.v1.ServiceService.RemoveService:input_type -> control.v1.RemoveServiceRequest
+	32, // 47: control.v1.ServiceService.FollowService:input_type -> control.v1.FollowServiceRequest
+	4,  // 48: control.v1.ServiceService.ListServices:output_type -> control.v1.ListServicesResponse
+	7,  // 49: control.v1.ServiceService.GetService:output_type -> control.v1.GetServiceResponse
+	9,  // 50: control.v1.ServiceService.ExplainService:output_type -> control.v1.ExplainServiceResponse
+	13, // 51: control.v1.ServiceService.RebalanceService:output_type -> control.v1.RebalanceServiceResponse
+	16, // 52: control.v1.ServiceService.CreateService:output_type -> control.v1.CreateServiceResponse
+	18, // 53: control.v1.ServiceService.UpdateService:output_type -> control.v1.UpdateServiceResponse
+	21, // 54: control.v1.ServiceService.ScaleService:output_type -> control.v1.ScaleServiceResponse
+	23, // 55: control.v1.ServiceService.RollbackService:output_type -> control.v1.RollbackServiceResponse
+	25, // 56: control.v1.ServiceService.ControlRollout:output_type -> control.v1.ControlRolloutResponse
+	27, // 57: control.v1.ServiceService.RunService:output_type -> control.v1.RunServiceResponse
+	29, // 58: control.v1.ServiceService.RemoveRun:output_type -> control.v1.RemoveRunResponse
+	31, // 59: control.v1.ServiceService.RemoveService:output_type -> control.v1.RemoveServiceResponse
+	33, // 60: control.v1.ServiceService.FollowService:output_type -> control.v1.FollowServiceResponse
+	48, // [48:61] is the sub-list for method output_type
+	35, // [35:48] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_service_proto_init() }

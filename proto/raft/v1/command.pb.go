@@ -2199,8 +2199,11 @@ func (x *PutFile) GetNoRoll() bool {
 // DeleteFile removes a secret or config with all of its revisions. The change is rejected while the object is
 // needed by a service, by a non-terminal task, or for the rollback of a rollout.
 type DeleteFile struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	// keep_needed sets File.removed instead if only tasks or the history of services use the object. The same change
+	// deletes such a record once it is unused, and is skipped until then.
+	KeepNeeded    bool `protobuf:"varint,2,opt,name=keep_needed,json=keepNeeded,proto3" json:"keep_needed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2240,6 +2243,13 @@ func (x *DeleteFile) GetId() string {
 		return x.Id
 	}
 	return ""
+}
+
+func (x *DeleteFile) GetKeepNeeded() bool {
+	if x != nil {
+		return x.KeepNeeded
+	}
+	return false
 }
 
 // PutUser creates the user if user.version is 0. Otherwise it replaces the user at that version. It is
@@ -6089,10 +6099,12 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12(\n" +
 	"\x04spec\x18\x03 \x01(\v2\x14.cluster.v1.FileSpecR\x04spec\x12\x1d\n" +
 	"\acontent\x18\x04 \x01(\fB\x03\x80\x01\x01R\acontent\x12\x17\n" +
-	"\ano_roll\x18\x05 \x01(\bR\x06noRoll\"\x1c\n" +
+	"\ano_roll\x18\x05 \x01(\bR\x06noRoll\"C\n" +
 	"\n" +
 	"DeleteFile\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"/\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12%\n" +
+	"\vkeep_needed\x18\x02 \x01(\bB\x04\xe0\xf9\x18\aR\n" +
+	"keepNeeded\"/\n" +
 	"\aPutUser\x12$\n" +
 	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\" \n" +
 	"\n" +

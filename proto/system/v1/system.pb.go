@@ -597,11 +597,335 @@ func (*DeleteImageResponse) Descriptor() ([]byte, []int) {
 	return file_system_v1_system_proto_rawDescGZIP(), []int{8}
 }
 
+type FindHostPathsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// paths are at most 1000 clean absolute paths.
+	Paths []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	// stack is the stack whose revisions count for used_by. It need not exist.
+	Stack         string `protobuf:"bytes,2,opt,name=stack,proto3" json:"stack,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindHostPathsRequest) Reset() {
+	*x = FindHostPathsRequest{}
+	mi := &file_system_v1_system_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindHostPathsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindHostPathsRequest) ProtoMessage() {}
+
+func (x *FindHostPathsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_system_v1_system_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindHostPathsRequest.ProtoReflect.Descriptor instead.
+func (*FindHostPathsRequest) Descriptor() ([]byte, []int) {
+	return file_system_v1_system_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *FindHostPathsRequest) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *FindHostPathsRequest) GetStack() string {
+	if x != nil {
+		return x.Stack
+	}
+	return ""
+}
+
+type FindHostPathsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Nodes []*NodePaths           `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	// used_by maps a path to a service that has written to it on a node, or that mounts it in a revision of the stack. A
+	// mount of a parent or of a subdirectory counts too.
+	UsedBy        map[string]string `protobuf:"bytes,2,rep,name=used_by,json=usedBy,proto3" json:"used_by,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FindHostPathsResponse) Reset() {
+	*x = FindHostPathsResponse{}
+	mi := &file_system_v1_system_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FindHostPathsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FindHostPathsResponse) ProtoMessage() {}
+
+func (x *FindHostPathsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_system_v1_system_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FindHostPathsResponse.ProtoReflect.Descriptor instead.
+func (*FindHostPathsResponse) Descriptor() ([]byte, []int) {
+	return file_system_v1_system_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FindHostPathsResponse) GetNodes() []*NodePaths {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *FindHostPathsResponse) GetUsedBy() map[string]string {
+	if x != nil {
+		return x.UsedBy
+	}
+	return nil
+}
+
+// NodePaths is the result of one node.
+type NodePaths struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// missing is as in StatHostPathsResponse.
+	Missing []*MissingPath `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	// error is set if the node has not reported its paths.
+	Error         string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodePaths) Reset() {
+	*x = NodePaths{}
+	mi := &file_system_v1_system_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodePaths) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodePaths) ProtoMessage() {}
+
+func (x *NodePaths) ProtoReflect() protoreflect.Message {
+	mi := &file_system_v1_system_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodePaths.ProtoReflect.Descriptor instead.
+func (*NodePaths) Descriptor() ([]byte, []int) {
+	return file_system_v1_system_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *NodePaths) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *NodePaths) GetMissing() []*MissingPath {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *NodePaths) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+// MissingPath is a path that does not exist on a node.
+type MissingPath struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// empty_parent is the path's nearest existing parent, if that is an empty directory.
+	EmptyParent string `protobuf:"bytes,2,opt,name=empty_parent,json=emptyParent,proto3" json:"empty_parent,omitempty"`
+	// unmounted is a parent for which /etc/fstab lists a file system that is not mounted.
+	Unmounted     string `protobuf:"bytes,3,opt,name=unmounted,proto3" json:"unmounted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissingPath) Reset() {
+	*x = MissingPath{}
+	mi := &file_system_v1_system_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissingPath) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissingPath) ProtoMessage() {}
+
+func (x *MissingPath) ProtoReflect() protoreflect.Message {
+	mi := &file_system_v1_system_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissingPath.ProtoReflect.Descriptor instead.
+func (*MissingPath) Descriptor() ([]byte, []int) {
+	return file_system_v1_system_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *MissingPath) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *MissingPath) GetEmptyParent() string {
+	if x != nil {
+		return x.EmptyParent
+	}
+	return ""
+}
+
+func (x *MissingPath) GetUnmounted() string {
+	if x != nil {
+		return x.Unmounted
+	}
+	return ""
+}
+
+type StatHostPathsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// paths are as in FindHostPathsRequest.
+	Paths         []string `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatHostPathsRequest) Reset() {
+	*x = StatHostPathsRequest{}
+	mi := &file_system_v1_system_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatHostPathsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatHostPathsRequest) ProtoMessage() {}
+
+func (x *StatHostPathsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_system_v1_system_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatHostPathsRequest.ProtoReflect.Descriptor instead.
+func (*StatHostPathsRequest) Descriptor() ([]byte, []int) {
+	return file_system_v1_system_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *StatHostPathsRequest) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+type StatHostPathsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// missing lists the requested paths that do not exist. Symbolic links are followed.
+	Missing       []*MissingPath `protobuf:"bytes,1,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StatHostPathsResponse) Reset() {
+	*x = StatHostPathsResponse{}
+	mi := &file_system_v1_system_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StatHostPathsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StatHostPathsResponse) ProtoMessage() {}
+
+func (x *StatHostPathsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_system_v1_system_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StatHostPathsResponse.ProtoReflect.Descriptor instead.
+func (*StatHostPathsResponse) Descriptor() ([]byte, []int) {
+	return file_system_v1_system_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *StatHostPathsResponse) GetMissing() []*MissingPath {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
 var File_system_v1_system_proto protoreflect.FileDescriptor
 
 const file_system_v1_system_proto_rawDesc = "" +
 	"\n" +
-	"\x16system/v1/system.proto\x12\tsystem.v1\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
+	"\x16system/v1/system.proto\x12\tsystem.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x04\n" +
 	"\x04Item\x12#\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x0f.system.v1.KindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
@@ -641,7 +965,28 @@ const file_system_v1_system_proto_rawDesc = "" +
 	"\x05items\x18\x01 \x03(\v2\x0f.system.v1.ItemR\x05items\"2\n" +
 	"\x12DeleteImageRequest\x12\x1c\n" +
 	"\x06digest\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x06digest\"\x15\n" +
-	"\x13DeleteImageResponse*\x87\x01\n" +
+	"\x13DeleteImageResponse\"H\n" +
+	"\x14FindHostPathsRequest\x12\x1a\n" +
+	"\x05paths\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05paths\x12\x14\n" +
+	"\x05stack\x18\x02 \x01(\tR\x05stack\"\xc5\x01\n" +
+	"\x15FindHostPathsResponse\x12*\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x14.system.v1.NodePathsR\x05nodes\x12E\n" +
+	"\aused_by\x18\x02 \x03(\v2,.system.v1.FindHostPathsResponse.UsedByEntryR\x06usedBy\x1a9\n" +
+	"\vUsedByEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"l\n" +
+	"\tNodePaths\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
+	"\amissing\x18\x02 \x03(\v2\x16.system.v1.MissingPathR\amissing\x12\x14\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"b\n" +
+	"\vMissingPath\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12!\n" +
+	"\fempty_parent\x18\x02 \x01(\tR\vemptyParent\x12\x1c\n" +
+	"\tunmounted\x18\x03 \x01(\tR\tunmounted\"2\n" +
+	"\x14StatHostPathsRequest\x12\x1a\n" +
+	"\x05paths\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05paths\"I\n" +
+	"\x15StatHostPathsResponse\x120\n" +
+	"\amissing\x18\x01 \x03(\v2\x16.system.v1.MissingPathR\amissing*\x87\x01\n" +
 	"\x04Kind\x12\x14\n" +
 	"\x10KIND_UNSPECIFIED\x10\x00\x12\x0e\n" +
 	"\n" +
@@ -650,13 +995,15 @@ const file_system_v1_system_proto_rawDesc = "" +
 	"\vKIND_VOLUME\x10\x03\x12\f\n" +
 	"\bKIND_LOG\x10\x04\x12\x10\n" +
 	"\fKIND_NETWORK\x10\x05\x12\x14\n" +
-	"\x10KIND_BUILD_CACHE\x10\x062\xe0\x01\n" +
+	"\x10KIND_BUILD_CACHE\x10\x062\xdc\x02\n" +
 	"\rSystemService\x12g\n" +
 	"\tListItems\x12\x1b.system.v1.ListItemsRequest\x1a\x1c.system.v1.ListItemsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\vread system0\x01\x12f\n" +
-	"\tPruneItem\x12\x1b.system.v1.PruneItemRequest\x1a\x1c.system.v1.PruneItemResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fprune system2\xcc\x01\n" +
+	"\tPruneItem\x12\x1b.system.v1.PruneItemRequest\x1a\x1c.system.v1.PruneItemResponse\"\x1e\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fprune system\x12z\n" +
+	"\rFindHostPaths\x12\x1f.system.v1.FindHostPathsRequest\x1a .system.v1.FindHostPathsResponse\"&\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\x10manage container\x88\xf6\x18\x012\xaf\x02\n" +
 	"\vDiskService\x12`\n" +
 	"\fMeasureItems\x12\x1e.system.v1.MeasureItemsRequest\x1a\x1f.system.v1.MeasureItemsResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x030\x01\x12[\n" +
-	"\vDeleteImage\x12\x1d.system.v1.DeleteImageRequest\x1a\x1e.system.v1.DeleteImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\x94\x01\n" +
+	"\vDeleteImage\x12\x1d.system.v1.DeleteImageRequest\x1a\x1e.system.v1.DeleteImageResponse\"\r\xc8\xf3\x18\x02\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03\x12a\n" +
+	"\rStatHostPaths\x12\x1f.system.v1.StatHostPathsRequest\x1a .system.v1.StatHostPathsResponse\"\r\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x01\x03B\x94\x01\n" +
 	"\rcom.system.v1B\vSystemProtoP\x01Z1github.com/muster/muster/proto/system/v1;systemv1\xa2\x02\x03SXX\xaa\x02\tSystem.V1\xca\x02\tSystem\\V1\xe2\x02\x15System\\V1\\GPBMetadata\xea\x02\n" +
 	"System::V1b\x06proto3"
 
@@ -674,7 +1021,7 @@ func file_system_v1_system_proto_rawDescGZIP() []byte {
 
 var (
 	file_system_v1_system_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-	file_system_v1_system_proto_msgTypes  = make([]protoimpl.MessageInfo, 11)
+	file_system_v1_system_proto_msgTypes  = make([]protoimpl.MessageInfo, 18)
 	file_system_v1_system_proto_goTypes   = []any{
 		Kind(0),                       // 0: system.v1.Kind
 		(*Item)(nil),                  // 1: system.v1.Item
@@ -686,35 +1033,50 @@ var (
 		(*MeasureItemsResponse)(nil),  // 7: system.v1.MeasureItemsResponse
 		(*DeleteImageRequest)(nil),    // 8: system.v1.DeleteImageRequest
 		(*DeleteImageResponse)(nil),   // 9: system.v1.DeleteImageResponse
-		nil,                           // 10: system.v1.Item.LabelsEntry
-		nil,                           // 11: system.v1.Item.LayerBytesEntry
-		(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+		(*FindHostPathsRequest)(nil),  // 10: system.v1.FindHostPathsRequest
+		(*FindHostPathsResponse)(nil), // 11: system.v1.FindHostPathsResponse
+		(*NodePaths)(nil),             // 12: system.v1.NodePaths
+		(*MissingPath)(nil),           // 13: system.v1.MissingPath
+		(*StatHostPathsRequest)(nil),  // 14: system.v1.StatHostPathsRequest
+		(*StatHostPathsResponse)(nil), // 15: system.v1.StatHostPathsResponse
+		nil,                           // 16: system.v1.Item.LabelsEntry
+		nil,                           // 17: system.v1.Item.LayerBytesEntry
+		nil,                           // 18: system.v1.FindHostPathsResponse.UsedByEntry
+		(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
 	}
 )
 
 var file_system_v1_system_proto_depIdxs = []int32{
 	0,  // 0: system.v1.Item.kind:type_name -> system.v1.Kind
-	12, // 1: system.v1.Item.created_at:type_name -> google.protobuf.Timestamp
-	10, // 2: system.v1.Item.labels:type_name -> system.v1.Item.LabelsEntry
-	11, // 3: system.v1.Item.layer_bytes:type_name -> system.v1.Item.LayerBytesEntry
+	19, // 1: system.v1.Item.created_at:type_name -> google.protobuf.Timestamp
+	16, // 2: system.v1.Item.labels:type_name -> system.v1.Item.LabelsEntry
+	17, // 3: system.v1.Item.layer_bytes:type_name -> system.v1.Item.LayerBytesEntry
 	0,  // 4: system.v1.ListItemsRequest.kinds:type_name -> system.v1.Kind
 	1,  // 5: system.v1.ListItemsResponse.items:type_name -> system.v1.Item
 	0,  // 6: system.v1.PruneItemRequest.kind:type_name -> system.v1.Kind
 	0,  // 7: system.v1.MeasureItemsRequest.kind:type_name -> system.v1.Kind
 	1,  // 8: system.v1.MeasureItemsResponse.items:type_name -> system.v1.Item
-	2,  // 9: system.v1.SystemService.ListItems:input_type -> system.v1.ListItemsRequest
-	4,  // 10: system.v1.SystemService.PruneItem:input_type -> system.v1.PruneItemRequest
-	6,  // 11: system.v1.DiskService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
-	8,  // 12: system.v1.DiskService.DeleteImage:input_type -> system.v1.DeleteImageRequest
-	3,  // 13: system.v1.SystemService.ListItems:output_type -> system.v1.ListItemsResponse
-	5,  // 14: system.v1.SystemService.PruneItem:output_type -> system.v1.PruneItemResponse
-	7,  // 15: system.v1.DiskService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
-	9,  // 16: system.v1.DiskService.DeleteImage:output_type -> system.v1.DeleteImageResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	12, // 9: system.v1.FindHostPathsResponse.nodes:type_name -> system.v1.NodePaths
+	18, // 10: system.v1.FindHostPathsResponse.used_by:type_name -> system.v1.FindHostPathsResponse.UsedByEntry
+	13, // 11: system.v1.NodePaths.missing:type_name -> system.v1.MissingPath
+	13, // 12: system.v1.StatHostPathsResponse.missing:type_name -> system.v1.MissingPath
+	2,  // 13: system.v1.SystemService.ListItems:input_type -> system.v1.ListItemsRequest
+	4,  // 14: system.v1.SystemService.PruneItem:input_type -> system.v1.PruneItemRequest
+	10, // 15: system.v1.SystemService.FindHostPaths:input_type -> system.v1.FindHostPathsRequest
+	6,  // 16: system.v1.DiskService.MeasureItems:input_type -> system.v1.MeasureItemsRequest
+	8,  // 17: system.v1.DiskService.DeleteImage:input_type -> system.v1.DeleteImageRequest
+	14, // 18: system.v1.DiskService.StatHostPaths:input_type -> system.v1.StatHostPathsRequest
+	3,  // 19: system.v1.SystemService.ListItems:output_type -> system.v1.ListItemsResponse
+	5,  // 20: system.v1.SystemService.PruneItem:output_type -> system.v1.PruneItemResponse
+	11, // 21: system.v1.SystemService.FindHostPaths:output_type -> system.v1.FindHostPathsResponse
+	7,  // 22: system.v1.DiskService.MeasureItems:output_type -> system.v1.MeasureItemsResponse
+	9,  // 23: system.v1.DiskService.DeleteImage:output_type -> system.v1.DeleteImageResponse
+	15, // 24: system.v1.DiskService.StatHostPaths:output_type -> system.v1.StatHostPathsResponse
+	19, // [19:25] is the sub-list for method output_type
+	13, // [13:19] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_system_v1_system_proto_init() }
@@ -728,7 +1090,7 @@ func file_system_v1_system_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_system_v1_system_proto_rawDesc), len(file_system_v1_system_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   11,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -22,8 +22,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SystemService_ListItems_FullMethodName = "/system.v1.SystemService/ListItems"
-	SystemService_PruneItem_FullMethodName = "/system.v1.SystemService/PruneItem"
+	SystemService_ListItems_FullMethodName     = "/system.v1.SystemService/ListItems"
+	SystemService_PruneItem_FullMethodName     = "/system.v1.SystemService/PruneItem"
+	SystemService_FindHostPaths_FullMethodName = "/system.v1.SystemService/FindHostPaths"
 )
 
 // SystemServiceClient is the client API for SystemService service.
@@ -37,6 +38,8 @@ type SystemServiceClient interface {
 	// PruneItem removes an image, a volume or a network from the entire cluster. It returns FailedPrecondition
 	// if the item is in use or a service's history refers to it.
 	PruneItem(ctx context.Context, in *PruneItemRequest, opts ...grpc.CallOption) (*PruneItemResponse, error)
+	// FindHostPaths queries every node for paths of its file system. Like a bind mount, it needs the role admin.
+	FindHostPaths(ctx context.Context, in *FindHostPathsRequest, opts ...grpc.CallOption) (*FindHostPathsResponse, error)
 }
 
 type systemServiceClient struct {
@@ -76,6 +79,16 @@ func (c *systemServiceClient) PruneItem(ctx context.Context, in *PruneItemReques
 	return out, nil
 }
 
+func (c *systemServiceClient) FindHostPaths(ctx context.Context, in *FindHostPathsRequest, opts ...grpc.CallOption) (*FindHostPathsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FindHostPathsResponse)
+	err := c.cc.Invoke(ctx, SystemService_FindHostPaths_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SystemServiceServer is the server API for SystemService service.
 // All implementations must embed UnimplementedSystemServiceServer
 // for forward compatibility.
@@ -87,6 +100,8 @@ type SystemServiceServer interface {
 	// PruneItem removes an image, a volume or a network from the entire cluster. It returns FailedPrecondition
 	// if the item is in use or a service's history refers to it.
 	PruneItem(context.Context, *PruneItemRequest) (*PruneItemResponse, error)
+	// FindHostPaths queries every node for paths of its file system. Like a bind mount, it needs the role admin.
+	FindHostPaths(context.Context, *FindHostPathsRequest) (*FindHostPathsResponse, error)
 	mustEmbedUnimplementedSystemServiceServer()
 }
 
@@ -103,6 +118,10 @@ func (UnimplementedSystemServiceServer) ListItems(*ListItemsRequest, grpc.Server
 
 func (UnimplementedSystemServiceServer) PruneItem(context.Context, *PruneItemRequest) (*PruneItemResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PruneItem not implemented")
+}
+
+func (UnimplementedSystemServiceServer) FindHostPaths(context.Context, *FindHostPathsRequest) (*FindHostPathsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FindHostPaths not implemented")
 }
 func (UnimplementedSystemServiceServer) mustEmbedUnimplementedSystemServiceServer() {}
 func (UnimplementedSystemServiceServer) testEmbeddedByValue()                       {}
@@ -154,6 +173,24 @@ func _SystemService_PruneItem_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SystemService_FindHostPaths_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FindHostPathsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SystemServiceServer).FindHostPaths(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SystemService_FindHostPaths_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SystemServiceServer).FindHostPaths(ctx, req.(*FindHostPathsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SystemService_ServiceDesc is the grpc.ServiceDesc for SystemService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,6 +201,10 @@ var SystemService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PruneItem",
 			Handler:    _SystemService_PruneItem_Handler,
+		},
+		{
+			MethodName: "FindHostPaths",
+			Handler:    _SystemService_FindHostPaths_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
@@ -177,8 +218,9 @@ var SystemService_ServiceDesc = grpc.ServiceDesc{
 }
 
 const (
-	DiskService_MeasureItems_FullMethodName = "/system.v1.DiskService/MeasureItems"
-	DiskService_DeleteImage_FullMethodName  = "/system.v1.DiskService/DeleteImage"
+	DiskService_MeasureItems_FullMethodName  = "/system.v1.DiskService/MeasureItems"
+	DiskService_DeleteImage_FullMethodName   = "/system.v1.DiskService/DeleteImage"
+	DiskService_StatHostPaths_FullMethodName = "/system.v1.DiskService/StatHostPaths"
 )
 
 // DiskServiceClient is the client API for DiskService service.
@@ -191,6 +233,8 @@ type DiskServiceClient interface {
 	MeasureItems(ctx context.Context, in *MeasureItemsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MeasureItemsResponse], error)
 	// DeleteImage removes an image with all of its names, unless containers use it.
 	DeleteImage(ctx context.Context, in *DeleteImageRequest, opts ...grpc.CallOption) (*DeleteImageResponse, error)
+	// StatHostPaths reports whether paths exist on the node.
+	StatHostPaths(ctx context.Context, in *StatHostPathsRequest, opts ...grpc.CallOption) (*StatHostPathsResponse, error)
 }
 
 type diskServiceClient struct {
@@ -230,6 +274,16 @@ func (c *diskServiceClient) DeleteImage(ctx context.Context, in *DeleteImageRequ
 	return out, nil
 }
 
+func (c *diskServiceClient) StatHostPaths(ctx context.Context, in *StatHostPathsRequest, opts ...grpc.CallOption) (*StatHostPathsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(StatHostPathsResponse)
+	err := c.cc.Invoke(ctx, DiskService_StatHostPaths_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // DiskServiceServer is the server API for DiskService service.
 // All implementations must embed UnimplementedDiskServiceServer
 // for forward compatibility.
@@ -240,6 +294,8 @@ type DiskServiceServer interface {
 	MeasureItems(*MeasureItemsRequest, grpc.ServerStreamingServer[MeasureItemsResponse]) error
 	// DeleteImage removes an image with all of its names, unless containers use it.
 	DeleteImage(context.Context, *DeleteImageRequest) (*DeleteImageResponse, error)
+	// StatHostPaths reports whether paths exist on the node.
+	StatHostPaths(context.Context, *StatHostPathsRequest) (*StatHostPathsResponse, error)
 	mustEmbedUnimplementedDiskServiceServer()
 }
 
@@ -256,6 +312,10 @@ func (UnimplementedDiskServiceServer) MeasureItems(*MeasureItemsRequest, grpc.Se
 
 func (UnimplementedDiskServiceServer) DeleteImage(context.Context, *DeleteImageRequest) (*DeleteImageResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteImage not implemented")
+}
+
+func (UnimplementedDiskServiceServer) StatHostPaths(context.Context, *StatHostPathsRequest) (*StatHostPathsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StatHostPaths not implemented")
 }
 func (UnimplementedDiskServiceServer) mustEmbedUnimplementedDiskServiceServer() {}
 func (UnimplementedDiskServiceServer) testEmbeddedByValue()                     {}
@@ -307,6 +367,24 @@ func _DiskService_DeleteImage_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _DiskService_StatHostPaths_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StatHostPathsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(DiskServiceServer).StatHostPaths(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: DiskService_StatHostPaths_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(DiskServiceServer).StatHostPaths(ctx, req.(*StatHostPathsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // DiskService_ServiceDesc is the grpc.ServiceDesc for DiskService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -317,6 +395,10 @@ var DiskService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeleteImage",
 			Handler:    _DiskService_DeleteImage_Handler,
+		},
+		{
+			MethodName: "StatHostPaths",
+			Handler:    _DiskService_StatHostPaths_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

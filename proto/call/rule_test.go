@@ -29,6 +29,7 @@ import (
 	_ "github.com/muster/muster/proto/recovery/v1"
 	_ "github.com/muster/muster/proto/replica/v1"
 	_ "github.com/muster/muster/proto/routestats/v1"
+	_ "github.com/muster/muster/proto/samples/v1"
 	_ "github.com/muster/muster/proto/standalone/v1"
 	_ "github.com/muster/muster/proto/stats/v1"
 	_ "github.com/muster/muster/proto/system/v1"

@@ -845,7 +845,9 @@ type ReadRouteLogsRequest struct {
 	// tail selects only the last entries, at most 1,000. It cannot be combined with cursors.
 	Tail *uint32 `protobuf:"varint,5,opt,name=tail,proto3,oneof" json:"tail,omitempty"`
 	// cursors are from the previous response.
-	Cursors       map[string]*Cursor `protobuf:"bytes,6,rep,name=cursors,proto3" json:"cursors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Cursors map[string]*Cursor `protobuf:"bytes,6,rep,name=cursors,proto3" json:"cursors,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// until is the latest time of an entry.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -918,6 +920,13 @@ func (x *ReadRouteLogsRequest) GetTail() uint32 {
 func (x *ReadRouteLogsRequest) GetCursors() map[string]*Cursor {
 	if x != nil {
 		return x.Cursors
+	}
+	return nil
+}
+
+func (x *ReadRouteLogsRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
 	}
 	return nil
 }
@@ -1237,7 +1246,9 @@ type ReadAccessLogRequest struct {
 	// cursor replaces since.
 	Cursor *Cursor `protobuf:"bytes,6,opt,name=cursor,proto3" json:"cursor,omitempty"`
 	// limit is the maximum number of entries without tail. 0 selects the upper limit, 1,000.
-	Limit         uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	// until is as in ReadRouteLogsRequest. Nodes of earlier releases ignore it.
+	Until         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=until,proto3" json:"until,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1319,6 +1330,13 @@ func (x *ReadAccessLogRequest) GetLimit() uint32 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *ReadAccessLogRequest) GetUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Until
+	}
+	return nil
 }
 
 type ReadAccessLogResponse struct {
@@ -1459,14 +1477,15 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\x0eserved_clients\x18\b \x03(\aR\rservedClients\x12\x1e\n" +
 	"\n" +
 	"conclusive\x18\t \x01(\bR\n" +
-	"conclusive\"\xe9\x02\n" +
+	"conclusive\"\x9b\x03\n" +
 	"\x14ReadRouteLogsRequest\x12\x1a\n" +
 	"\x05hosts\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05hosts\x12 \n" +
 	"\bservices\x18\x02 \x03(\tB\x04\xe0\xf3\x18\x01R\bservices\x12 \n" +
 	"\bstatuses\x18\x03 \x03(\tB\x04\xe0\xf3\x18\x01R\bstatuses\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x17\n" +
 	"\x04tail\x18\x05 \x01(\rH\x00R\x04tail\x88\x01\x01\x12J\n" +
-	"\acursors\x18\x06 \x03(\v20.routestats.v1.ReadRouteLogsRequest.CursorsEntryR\acursors\x1aQ\n" +
+	"\acursors\x18\x06 \x03(\v20.routestats.v1.ReadRouteLogsRequest.CursorsEntryR\acursors\x120\n" +
+	"\x05until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x1aQ\n" +
 	"\fCursorsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12+\n" +
 	"\x05value\x18\x02 \x01(\v2\x15.routestats.v1.CursorR\x05value:\x028\x01B\a\n" +
@@ -1499,7 +1518,7 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\aservice\x18\f \x01(\tR\aservice\x12\x17\n" +
 	"\atask_id\x18\r \x01(\tR\x06taskId\x12\x10\n" +
 	"\x03err\x18\x0e \x01(\tR\x03err\x12)\n" +
-	"\x04next\x18\x0f \x01(\v2\x15.routestats.v1.CursorR\x04next\"\x95\x03\n" +
+	"\x04next\x18\x0f \x01(\v2\x15.routestats.v1.CursorR\x04next\"\xc7\x03\n" +
 	"\x14ReadAccessLogRequest\x12\x1a\n" +
 	"\x05hosts\x18\x01 \x03(\tB\x04\xe0\xf3\x18\x01R\x05hosts\x12 \n" +
 	"\bstatuses\x18\x02 \x03(\tB\x04\xe0\xf3\x18\x01R\bstatuses\x120\n" +
@@ -1507,7 +1526,8 @@ const file_routestats_v1_routestats_proto_rawDesc = "" +
 	"\x04tail\x18\x04 \x01(\rH\x00R\x04tail\x88\x01\x01\x12M\n" +
 	"\bservices\x18\x05 \x03(\v21.routestats.v1.ReadAccessLogRequest.ServicesEntryR\bservices\x12-\n" +
 	"\x06cursor\x18\x06 \x01(\v2\x15.routestats.v1.CursorR\x06cursor\x12\x14\n" +
-	"\x05limit\x18\a \x01(\rR\x05limit\x1aW\n" +
+	"\x05limit\x18\a \x01(\rR\x05limit\x120\n" +
+	"\x05until\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x05until\x1aW\n" +
 	"\rServicesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
 	"\x05value\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05value:\x028\x01B\a\n" +
@@ -1589,37 +1609,39 @@ var file_routestats_v1_routestats_proto_depIdxs = []int32{
 	22, // 16: routestats.v1.RequestPeriod.age:type_name -> google.protobuf.Duration
 	24, // 17: routestats.v1.ReadRouteLogsRequest.since:type_name -> google.protobuf.Timestamp
 	19, // 18: routestats.v1.ReadRouteLogsRequest.cursors:type_name -> routestats.v1.ReadRouteLogsRequest.CursorsEntry
-	15, // 19: routestats.v1.ReadRouteLogsResponse.entries:type_name -> routestats.v1.AccessLogEntry
-	20, // 20: routestats.v1.ReadRouteLogsResponse.cursors:type_name -> routestats.v1.ReadRouteLogsResponse.CursorsEntry
-	24, // 21: routestats.v1.ReadRouteLogsResponse.read_at:type_name -> google.protobuf.Timestamp
-	24, // 22: routestats.v1.AccessLogEntry.at:type_name -> google.protobuf.Timestamp
-	22, // 23: routestats.v1.AccessLogEntry.duration:type_name -> google.protobuf.Duration
-	14, // 24: routestats.v1.AccessLogEntry.next:type_name -> routestats.v1.Cursor
-	24, // 25: routestats.v1.ReadAccessLogRequest.since:type_name -> google.protobuf.Timestamp
-	21, // 26: routestats.v1.ReadAccessLogRequest.services:type_name -> routestats.v1.ReadAccessLogRequest.ServicesEntry
-	14, // 27: routestats.v1.ReadAccessLogRequest.cursor:type_name -> routestats.v1.Cursor
-	15, // 28: routestats.v1.ReadAccessLogResponse.entries:type_name -> routestats.v1.AccessLogEntry
-	14, // 29: routestats.v1.ReadAccessLogResponse.start:type_name -> routestats.v1.Cursor
-	14, // 30: routestats.v1.ReadAccessLogResponse.end:type_name -> routestats.v1.Cursor
-	4,  // 31: routestats.v1.RouteTraffic.TasksEntry.value:type_name -> routestats.v1.Outcomes
-	14, // 32: routestats.v1.ReadRouteLogsRequest.CursorsEntry.value:type_name -> routestats.v1.Cursor
-	14, // 33: routestats.v1.ReadRouteLogsResponse.CursorsEntry.value:type_name -> routestats.v1.Cursor
-	24, // 34: routestats.v1.ReadAccessLogRequest.ServicesEntry.value:type_name -> google.protobuf.Timestamp
-	0,  // 35: routestats.v1.RouteStatsService.GetRouteStats:input_type -> routestats.v1.GetRouteStatsRequest
-	12, // 36: routestats.v1.RouteStatsService.ReadRouteLogs:input_type -> routestats.v1.ReadRouteLogsRequest
-	5,  // 37: routestats.v1.RouteStatsService.ListServedRoutes:input_type -> routestats.v1.ListServedRoutesRequest
-	7,  // 38: routestats.v1.ProxyService.MeasureRoutes:input_type -> routestats.v1.MeasureRoutesRequest
-	16, // 39: routestats.v1.ProxyService.ReadAccessLog:input_type -> routestats.v1.ReadAccessLogRequest
-	1,  // 40: routestats.v1.RouteStatsService.GetRouteStats:output_type -> routestats.v1.GetRouteStatsResponse
-	13, // 41: routestats.v1.RouteStatsService.ReadRouteLogs:output_type -> routestats.v1.ReadRouteLogsResponse
-	6,  // 42: routestats.v1.RouteStatsService.ListServedRoutes:output_type -> routestats.v1.ListServedRoutesResponse
-	8,  // 43: routestats.v1.ProxyService.MeasureRoutes:output_type -> routestats.v1.MeasureRoutesResponse
-	17, // 44: routestats.v1.ProxyService.ReadAccessLog:output_type -> routestats.v1.ReadAccessLogResponse
-	40, // [40:45] is the sub-list for method output_type
-	35, // [35:40] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	24, // 19: routestats.v1.ReadRouteLogsRequest.until:type_name -> google.protobuf.Timestamp
+	15, // 20: routestats.v1.ReadRouteLogsResponse.entries:type_name -> routestats.v1.AccessLogEntry
+	20, // 21: routestats.v1.ReadRouteLogsResponse.cursors:type_name -> routestats.v1.ReadRouteLogsResponse.CursorsEntry
+	24, // 22: routestats.v1.ReadRouteLogsResponse.read_at:type_name -> google.protobuf.Timestamp
+	24, // 23: routestats.v1.AccessLogEntry.at:type_name -> google.protobuf.Timestamp
+	22, // 24: routestats.v1.AccessLogEntry.duration:type_name -> google.protobuf.Duration
+	14, // 25: routestats.v1.AccessLogEntry.next:type_name -> routestats.v1.Cursor
+	24, // 26: routestats.v1.ReadAccessLogRequest.since:type_name -> google.protobuf.Timestamp
+	21, // 27: routestats.v1.ReadAccessLogRequest.services:type_name -> routestats.v1.ReadAccessLogRequest.ServicesEntry
+	14, // 28: routestats.v1.ReadAccessLogRequest.cursor:type_name -> routestats.v1.Cursor
+	24, // 29: routestats.v1.ReadAccessLogRequest.until:type_name -> google.protobuf.Timestamp
+	15, // 30: routestats.v1.ReadAccessLogResponse.entries:type_name -> routestats.v1.AccessLogEntry
+	14, // 31: routestats.v1.ReadAccessLogResponse.start:type_name -> routestats.v1.Cursor
+	14, // 32: routestats.v1.ReadAccessLogResponse.end:type_name -> routestats.v1.Cursor
+	4,  // 33: routestats.v1.RouteTraffic.TasksEntry.value:type_name -> routestats.v1.Outcomes
+	14, // 34: routestats.v1.ReadRouteLogsRequest.CursorsEntry.value:type_name -> routestats.v1.Cursor
+	14, // 35: routestats.v1.ReadRouteLogsResponse.CursorsEntry.value:type_name -> routestats.v1.Cursor
+	24, // 36: routestats.v1.ReadAccessLogRequest.ServicesEntry.value:type_name -> google.protobuf.Timestamp
+	0,  // 37: routestats.v1.RouteStatsService.GetRouteStats:input_type -> routestats.v1.GetRouteStatsRequest
+	12, // 38: routestats.v1.RouteStatsService.ReadRouteLogs:input_type -> routestats.v1.ReadRouteLogsRequest
+	5,  // 39: routestats.v1.RouteStatsService.ListServedRoutes:input_type -> routestats.v1.ListServedRoutesRequest
+	7,  // 40: routestats.v1.ProxyService.MeasureRoutes:input_type -> routestats.v1.MeasureRoutesRequest
+	16, // 41: routestats.v1.ProxyService.ReadAccessLog:input_type -> routestats.v1.ReadAccessLogRequest
+	1,  // 42: routestats.v1.RouteStatsService.GetRouteStats:output_type -> routestats.v1.GetRouteStatsResponse
+	13, // 43: routestats.v1.RouteStatsService.ReadRouteLogs:output_type -> routestats.v1.ReadRouteLogsResponse
+	6,  // 44: routestats.v1.RouteStatsService.ListServedRoutes:output_type -> routestats.v1.ListServedRoutesResponse
+	8,  // 45: routestats.v1.ProxyService.MeasureRoutes:output_type -> routestats.v1.MeasureRoutesResponse
+	17, // 46: routestats.v1.ProxyService.ReadAccessLog:output_type -> routestats.v1.ReadAccessLogResponse
+	42, // [42:47] is the sub-list for method output_type
+	37, // [37:42] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_routestats_v1_routestats_proto_init() }

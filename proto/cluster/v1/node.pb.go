@@ -676,8 +676,10 @@ type NodeDescription struct {
 	SpareImageBytes int64 `protobuf:"varint,770,opt,name=spare_image_bytes,json=spareImageBytes,proto3" json:"spare_image_bytes,omitempty"`
 	// handles_stale_peers is true if the daemon applies dispatch.v1.Peer.stale_since, down and retired.
 	HandlesStalePeers bool `protobuf:"varint,800,opt,name=handles_stale_peers,json=handlesStalePeers,proto3" json:"handles_stale_peers,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// boot_id changes when the host reboots. It is empty if the daemon does not report it.
+	BootId        string `protobuf:"bytes,810,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeDescription) Reset() {
@@ -932,6 +934,13 @@ func (x *NodeDescription) GetHandlesStalePeers() bool {
 		return x.HandlesStalePeers
 	}
 	return false
+}
+
+func (x *NodeDescription) GetBootId() string {
+	if x != nil {
+		return x.BootId
+	}
+	return ""
 }
 
 // NodeStatus is the state of a node as observed by the managers.
@@ -1303,7 +1312,7 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x18AVAILABILITY_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13AVAILABILITY_ACTIVE\x10\x01\x12\x16\n" +
 	"\x12AVAILABILITY_PAUSE\x10\x02\x12\x16\n" +
-	"\x12AVAILABILITY_DRAIN\x10\x03\"\xa2\n" +
+	"\x12AVAILABILITY_DRAIN\x10\x03\"\xc2\n" +
 	"\n" +
 	"\x0fNodeDescription\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x120\n" +
@@ -1340,7 +1349,8 @@ const file_cluster_v1_node_proto_rawDesc = "" +
 	"\x10compares_volumes\x18\xbe\x01 \x01(\bB\x04\xe0\xf9\x18\x05R\x0fcomparesVolumes\x129\n" +
 	"\x15reserved_memory_bytes\x18\xbb\x04 \x01(\x03B\x04\xe0\xf9\x18\x05R\x13reservedMemoryBytes\x121\n" +
 	"\x11spare_image_bytes\x18\x82\x06 \x01(\x03B\x04\xe0\xf9\x18\x06R\x0fspareImageBytes\x125\n" +
-	"\x13handles_stale_peers\x18\xa0\x06 \x01(\bB\x04\xe0\xf9\x18\aR\x11handlesStalePeers\x1a9\n" +
+	"\x13handles_stale_peers\x18\xa0\x06 \x01(\bB\x04\xe0\xf9\x18\aR\x11handlesStalePeers\x12\x1e\n" +
+	"\aboot_id\x18\xaa\x06 \x01(\tB\x04\xe0\xf9\x18\aR\x06bootId\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x88\x04\n" +

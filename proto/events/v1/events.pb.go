@@ -321,7 +321,10 @@ type Note struct {
 	Reason     string            `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"`
 	Attributes map[string]string `protobuf:"bytes,5,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// origin is the actor, if the actor differs from the proposer of the raft command.
-	Origin        *Origin `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
+	Origin *Origin `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`
+	// event replaces the fields above for an event whose object may no longer exist, such as the end of a finding. Its
+	// position, time and actor are ignored. Only the leader may set it.
+	Event         *Event `protobuf:"bytes,7,opt,name=event,proto3" json:"event,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +397,13 @@ func (x *Note) GetAttributes() map[string]string {
 func (x *Note) GetOrigin() *Origin {
 	if x != nil {
 		return x.Origin
+	}
+	return nil
+}
+
+func (x *Note) GetEvent() *Event {
+	if x != nil {
+		return x.Event
 	}
 	return nil
 }
@@ -702,8 +712,10 @@ type Journal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Gap   *Gap                   `protobuf:"bytes,1,opt,name=gap,proto3" json:"gap,omitempty"`
 	// blocks contain the older events, and recent contains the newer events. Both are ordered oldest first.
-	Blocks        []*Block `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"`
-	Recent        []*Event `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
+	Blocks []*Block `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"`
+	Recent []*Event `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
+	// milestones have their own limits, so that routine events do not evict them.
+	Milestones    *Milestones `protobuf:"bytes,4,opt,name=milestones,proto3" json:"milestones,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,13 +771,219 @@ func (x *Journal) GetRecent() []*Event {
 	return nil
 }
 
+func (x *Journal) GetMilestones() *Milestones {
+	if x != nil {
+		return x.Milestones
+	}
+	return nil
+}
+
+// Milestones contains the record from which timelines are built.
+type Milestones struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// complete_since is the time up to which milestones may be missing. It is unset if none is.
+	CompleteSince *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=complete_since,json=completeSince,proto3" json:"complete_since,omitempty"`
+	// blocks contain the older milestones, each as a MilestoneList, and recent contains the newer ones. Both are in the
+	// order in which the milestones were closed.
+	Blocks []*Block     `protobuf:"bytes,2,rep,name=blocks,proto3" json:"blocks,omitempty"`
+	Recent []*Milestone `protobuf:"bytes,3,rep,name=recent,proto3" json:"recent,omitempty"`
+	// open contains the findings that have not ended, and the milestones that may still be repeated.
+	Open          []*Milestone `protobuf:"bytes,4,rep,name=open,proto3" json:"open,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Milestones) Reset() {
+	*x = Milestones{}
+	mi := &file_events_v1_events_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Milestones) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Milestones) ProtoMessage() {}
+
+func (x *Milestones) ProtoReflect() protoreflect.Message {
+	mi := &file_events_v1_events_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Milestones.ProtoReflect.Descriptor instead.
+func (*Milestones) Descriptor() ([]byte, []int) {
+	return file_events_v1_events_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Milestones) GetCompleteSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CompleteSince
+	}
+	return nil
+}
+
+func (x *Milestones) GetBlocks() []*Block {
+	if x != nil {
+		return x.Blocks
+	}
+	return nil
+}
+
+func (x *Milestones) GetRecent() []*Milestone {
+	if x != nil {
+		return x.Recent
+	}
+	return nil
+}
+
+func (x *Milestones) GetOpen() []*Milestone {
+	if x != nil {
+		return x.Open
+	}
+	return nil
+}
+
+// Milestone is an event that a timeline shows, with its repetitions or its end.
+type Milestone struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	First *Event                 `protobuf:"bytes,1,opt,name=first,proto3" json:"first,omitempty"`
+	// last is the latest repetition, or the latest event of a finding. It is unset if there is only one event.
+	Last *Event `protobuf:"bytes,2,opt,name=last,proto3" json:"last,omitempty"`
+	// repeats counts the repetitions after the first event.
+	Repeats uint32 `protobuf:"varint,3,opt,name=repeats,proto3" json:"repeats,omitempty"`
+	// services and stacks are the sorted names of the workloads that used the event's node, volume, secret or config at
+	// the time.
+	Services      []string `protobuf:"bytes,4,rep,name=services,proto3" json:"services,omitempty"`
+	Stacks        []string `protobuf:"bytes,5,rep,name=stacks,proto3" json:"stacks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Milestone) Reset() {
+	*x = Milestone{}
+	mi := &file_events_v1_events_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Milestone) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Milestone) ProtoMessage() {}
+
+func (x *Milestone) ProtoReflect() protoreflect.Message {
+	mi := &file_events_v1_events_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Milestone.ProtoReflect.Descriptor instead.
+func (*Milestone) Descriptor() ([]byte, []int) {
+	return file_events_v1_events_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *Milestone) GetFirst() *Event {
+	if x != nil {
+		return x.First
+	}
+	return nil
+}
+
+func (x *Milestone) GetLast() *Event {
+	if x != nil {
+		return x.Last
+	}
+	return nil
+}
+
+func (x *Milestone) GetRepeats() uint32 {
+	if x != nil {
+		return x.Repeats
+	}
+	return 0
+}
+
+func (x *Milestone) GetServices() []string {
+	if x != nil {
+		return x.Services
+	}
+	return nil
+}
+
+func (x *Milestone) GetStacks() []string {
+	if x != nil {
+		return x.Stacks
+	}
+	return nil
+}
+
+// MilestoneList is the content of a Block of milestones.
+type MilestoneList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Milestones    []*Milestone           `protobuf:"bytes,1,rep,name=milestones,proto3" json:"milestones,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MilestoneList) Reset() {
+	*x = MilestoneList{}
+	mi := &file_events_v1_events_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MilestoneList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MilestoneList) ProtoMessage() {}
+
+func (x *MilestoneList) ProtoReflect() protoreflect.Message {
+	mi := &file_events_v1_events_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MilestoneList.ProtoReflect.Descriptor instead.
+func (*MilestoneList) Descriptor() ([]byte, []int) {
+	return file_events_v1_events_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *MilestoneList) GetMilestones() []*Milestone {
+	if x != nil {
+		return x.Milestones
+	}
+	return nil
+}
+
 // Block is a compressed sequence of events.
 type Block struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// last is the position of the block's last event. time is the latest time of any of its events.
 	Last *Position              `protobuf:"bytes,1,opt,name=last,proto3" json:"last,omitempty"`
 	Time *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=time,proto3" json:"time,omitempty"`
-	// data is an EventList in Snappy's block format.
+	// data is an EventList or a MilestoneList in Snappy's block format.
 	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -773,7 +991,7 @@ type Block struct {
 
 func (x *Block) Reset() {
 	*x = Block{}
-	mi := &file_events_v1_events_proto_msgTypes[10]
+	mi := &file_events_v1_events_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -785,7 +1003,7 @@ func (x *Block) String() string {
 func (*Block) ProtoMessage() {}
 
 func (x *Block) ProtoReflect() protoreflect.Message {
-	mi := &file_events_v1_events_proto_msgTypes[10]
+	mi := &file_events_v1_events_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -798,7 +1016,7 @@ func (x *Block) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Block.ProtoReflect.Descriptor instead.
 func (*Block) Descriptor() ([]byte, []int) {
-	return file_events_v1_events_proto_rawDescGZIP(), []int{10}
+	return file_events_v1_events_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Block) GetLast() *Position {
@@ -832,7 +1050,7 @@ type EventList struct {
 
 func (x *EventList) Reset() {
 	*x = EventList{}
-	mi := &file_events_v1_events_proto_msgTypes[11]
+	mi := &file_events_v1_events_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +1062,7 @@ func (x *EventList) String() string {
 func (*EventList) ProtoMessage() {}
 
 func (x *EventList) ProtoReflect() protoreflect.Message {
-	mi := &file_events_v1_events_proto_msgTypes[11]
+	mi := &file_events_v1_events_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +1075,7 @@ func (x *EventList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventList.ProtoReflect.Descriptor instead.
 func (*EventList) Descriptor() ([]byte, []int) {
-	return file_events_v1_events_proto_rawDescGZIP(), []int{11}
+	return file_events_v1_events_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EventList) GetEvents() []*Event {
@@ -871,7 +1089,7 @@ var File_events_v1_events_proto protoreflect.FileDescriptor
 
 const file_events_v1_events_proto_rawDesc = "" +
 	"\n" +
-	"\x16events/v1/events.proto\x12\tevents.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x04\n" +
+	"\x16events/v1/events.proto\x12\tevents.v1\x1a\x13call/v1/audit.proto\x1a\x12call/v1/call.proto\x1a\x13call/v1/since.proto\x1a\x18events/v1/timeline.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe0\x04\n" +
 	"\x05Event\x12/\n" +
 	"\bposition\x18\x01 \x01(\v2\x13.events.v1.PositionR\bposition\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
@@ -904,7 +1122,7 @@ const file_events_v1_events_proto_rawDesc = "" +
 	"\x06Origin\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x1c\n" +
-	"\tcomponent\x18\x03 \x01(\tR\tcomponent\"\x85\x02\n" +
+	"\tcomponent\x18\x03 \x01(\tR\tcomponent\"\xb3\x02\n" +
 	"\x04Note\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
@@ -913,7 +1131,8 @@ const file_events_v1_events_proto_rawDesc = "" +
 	"\n" +
 	"attributes\x18\x05 \x03(\v2\x1f.events.v1.Note.AttributesEntryR\n" +
 	"attributes\x12)\n" +
-	"\x06origin\x18\x06 \x01(\v2\x11.events.v1.OriginR\x06origin\x1a=\n" +
+	"\x06origin\x18\x06 \x01(\v2\x11.events.v1.OriginR\x06origin\x12,\n" +
+	"\x05event\x18\a \x01(\v2\x10.events.v1.EventB\x04\xe0\xf9\x18\aR\x05event\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"d\n" +
@@ -934,21 +1153,42 @@ const file_events_v1_events_proto_rawDesc = "" +
 	"\x13ReportEventsRequest\x12%\n" +
 	"\x05notes\x18\x01 \x03(\v2\x0f.events.v1.NoteR\x05notes\x12\x18\n" +
 	"\adropped\x18\x02 \x01(\rR\adropped\"\x16\n" +
-	"\x14ReportEventsResponse\"\x7f\n" +
+	"\x14ReportEventsResponse\"\xbc\x01\n" +
 	"\aJournal\x12 \n" +
 	"\x03gap\x18\x01 \x01(\v2\x0e.events.v1.GapR\x03gap\x12(\n" +
 	"\x06blocks\x18\x02 \x03(\v2\x10.events.v1.BlockR\x06blocks\x12(\n" +
-	"\x06recent\x18\x03 \x03(\v2\x10.events.v1.EventR\x06recent\"t\n" +
+	"\x06recent\x18\x03 \x03(\v2\x10.events.v1.EventR\x06recent\x12;\n" +
+	"\n" +
+	"milestones\x18\x04 \x01(\v2\x15.events.v1.MilestonesB\x04\xe0\xf9\x18\aR\n" +
+	"milestones\"\xd1\x01\n" +
+	"\n" +
+	"Milestones\x12A\n" +
+	"\x0ecomplete_since\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\rcompleteSince\x12(\n" +
+	"\x06blocks\x18\x02 \x03(\v2\x10.events.v1.BlockR\x06blocks\x12,\n" +
+	"\x06recent\x18\x03 \x03(\v2\x14.events.v1.MilestoneR\x06recent\x12(\n" +
+	"\x04open\x18\x04 \x03(\v2\x14.events.v1.MilestoneR\x04open\"\xa7\x01\n" +
+	"\tMilestone\x12&\n" +
+	"\x05first\x18\x01 \x01(\v2\x10.events.v1.EventR\x05first\x12$\n" +
+	"\x04last\x18\x02 \x01(\v2\x10.events.v1.EventR\x04last\x12\x18\n" +
+	"\arepeats\x18\x03 \x01(\rR\arepeats\x12\x1a\n" +
+	"\bservices\x18\x04 \x03(\tR\bservices\x12\x16\n" +
+	"\x06stacks\x18\x05 \x03(\tR\x06stacks\"E\n" +
+	"\rMilestoneList\x124\n" +
+	"\n" +
+	"milestones\x18\x01 \x03(\v2\x14.events.v1.MilestoneR\n" +
+	"milestones\"t\n" +
 	"\x05Block\x12'\n" +
 	"\x04last\x18\x01 \x01(\v2\x13.events.v1.PositionR\x04last\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\"5\n" +
 	"\tEventList\x12(\n" +
-	"\x06events\x18\x01 \x03(\v2\x10.events.v1.EventR\x06events2\xe2\x01\n" +
+	"\x06events\x18\x01 \x03(\v2\x10.events.v1.EventR\x06events2\xce\x02\n" +
 	"\fEventService\x12m\n" +
 	"\vWatchEvents\x12\x1d.events.v1.WatchEventsRequest\x1a\x1e.events.v1.WatchEventsResponse\"\x1d\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x03\x03\x04\x02\xe2\xf4\x18\n" +
 	"read event0\x01\x12c\n" +
-	"\fReportEvents\x12\x1e.events.v1.ReportEventsRequest\x1a\x1f.events.v1.ReportEventsResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00B\x94\x01\n" +
+	"\fReportEvents\x12\x1e.events.v1.ReportEventsRequest\x1a\x1f.events.v1.ReportEventsResponse\"\x12\xc8\xf3\x18\x02\xd0\xf3\x18\x01\xda\xf3\x18\x02\x02\x03\x80\xf6\x18\x00\x12j\n" +
+	"\vGetTimeline\x12\x1d.events.v1.GetTimelineRequest\x1a\x1e.events.v1.GetTimelineResponse\"\x1c\xc8\xf3\x18\x01\xd0\xf3\x18\x01\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\n" +
+	"read eventB\x94\x01\n" +
 	"\rcom.events.v1B\vEventsProtoP\x01Z1github.com/muster/muster/proto/events/v1;eventsv1\xa2\x02\x03EXX\xaa\x02\tEvents.V1\xca\x02\tEvents\\V1\xe2\x02\x15Events\\V1\\GPBMetadata\xea\x02\n" +
 	"Events::V1b\x06proto3"
 
@@ -965,7 +1205,7 @@ func file_events_v1_events_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_events_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+	file_events_v1_events_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 	file_events_v1_events_proto_goTypes  = []any{
 		(*Event)(nil),                 // 0: events.v1.Event
 		(*Position)(nil),              // 1: events.v1.Position
@@ -977,46 +1217,62 @@ var (
 		(*ReportEventsRequest)(nil),   // 7: events.v1.ReportEventsRequest
 		(*ReportEventsResponse)(nil),  // 8: events.v1.ReportEventsResponse
 		(*Journal)(nil),               // 9: events.v1.Journal
-		(*Block)(nil),                 // 10: events.v1.Block
-		(*EventList)(nil),             // 11: events.v1.EventList
-		nil,                           // 12: events.v1.Event.AttributesEntry
-		nil,                           // 13: events.v1.Event.LabelsEntry
-		nil,                           // 14: events.v1.Note.AttributesEntry
-		(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
+		(*Milestones)(nil),            // 10: events.v1.Milestones
+		(*Milestone)(nil),             // 11: events.v1.Milestone
+		(*MilestoneList)(nil),         // 12: events.v1.MilestoneList
+		(*Block)(nil),                 // 13: events.v1.Block
+		(*EventList)(nil),             // 14: events.v1.EventList
+		nil,                           // 15: events.v1.Event.AttributesEntry
+		nil,                           // 16: events.v1.Event.LabelsEntry
+		nil,                           // 17: events.v1.Note.AttributesEntry
+		(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+		(*GetTimelineRequest)(nil),    // 19: events.v1.GetTimelineRequest
+		(*GetTimelineResponse)(nil),   // 20: events.v1.GetTimelineResponse
 	}
 )
 
 var file_events_v1_events_proto_depIdxs = []int32{
 	1,  // 0: events.v1.Event.position:type_name -> events.v1.Position
-	15, // 1: events.v1.Event.time:type_name -> google.protobuf.Timestamp
-	12, // 2: events.v1.Event.attributes:type_name -> events.v1.Event.AttributesEntry
-	13, // 3: events.v1.Event.labels:type_name -> events.v1.Event.LabelsEntry
-	14, // 4: events.v1.Note.attributes:type_name -> events.v1.Note.AttributesEntry
+	18, // 1: events.v1.Event.time:type_name -> google.protobuf.Timestamp
+	15, // 2: events.v1.Event.attributes:type_name -> events.v1.Event.AttributesEntry
+	16, // 3: events.v1.Event.labels:type_name -> events.v1.Event.LabelsEntry
+	17, // 4: events.v1.Note.attributes:type_name -> events.v1.Note.AttributesEntry
 	2,  // 5: events.v1.Note.origin:type_name -> events.v1.Origin
-	1,  // 6: events.v1.Gap.through:type_name -> events.v1.Position
-	15, // 7: events.v1.Gap.time:type_name -> google.protobuf.Timestamp
-	1,  // 8: events.v1.WatchEventsRequest.after:type_name -> events.v1.Position
-	15, // 9: events.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
-	15, // 10: events.v1.WatchEventsRequest.until:type_name -> google.protobuf.Timestamp
-	4,  // 11: events.v1.WatchEventsResponse.gap:type_name -> events.v1.Gap
-	0,  // 12: events.v1.WatchEventsResponse.events:type_name -> events.v1.Event
-	1,  // 13: events.v1.WatchEventsResponse.cursor:type_name -> events.v1.Position
-	3,  // 14: events.v1.ReportEventsRequest.notes:type_name -> events.v1.Note
-	4,  // 15: events.v1.Journal.gap:type_name -> events.v1.Gap
-	10, // 16: events.v1.Journal.blocks:type_name -> events.v1.Block
-	0,  // 17: events.v1.Journal.recent:type_name -> events.v1.Event
-	1,  // 18: events.v1.Block.last:type_name -> events.v1.Position
-	15, // 19: events.v1.Block.time:type_name -> google.protobuf.Timestamp
-	0,  // 20: events.v1.EventList.events:type_name -> events.v1.Event
-	5,  // 21: events.v1.EventService.WatchEvents:input_type -> events.v1.WatchEventsRequest
-	7,  // 22: events.v1.EventService.ReportEvents:input_type -> events.v1.ReportEventsRequest
-	6,  // 23: events.v1.EventService.WatchEvents:output_type -> events.v1.WatchEventsResponse
-	8,  // 24: events.v1.EventService.ReportEvents:output_type -> events.v1.ReportEventsResponse
-	23, // [23:25] is the sub-list for method output_type
-	21, // [21:23] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	0,  // 6: events.v1.Note.event:type_name -> events.v1.Event
+	1,  // 7: events.v1.Gap.through:type_name -> events.v1.Position
+	18, // 8: events.v1.Gap.time:type_name -> google.protobuf.Timestamp
+	1,  // 9: events.v1.WatchEventsRequest.after:type_name -> events.v1.Position
+	18, // 10: events.v1.WatchEventsRequest.since:type_name -> google.protobuf.Timestamp
+	18, // 11: events.v1.WatchEventsRequest.until:type_name -> google.protobuf.Timestamp
+	4,  // 12: events.v1.WatchEventsResponse.gap:type_name -> events.v1.Gap
+	0,  // 13: events.v1.WatchEventsResponse.events:type_name -> events.v1.Event
+	1,  // 14: events.v1.WatchEventsResponse.cursor:type_name -> events.v1.Position
+	3,  // 15: events.v1.ReportEventsRequest.notes:type_name -> events.v1.Note
+	4,  // 16: events.v1.Journal.gap:type_name -> events.v1.Gap
+	13, // 17: events.v1.Journal.blocks:type_name -> events.v1.Block
+	0,  // 18: events.v1.Journal.recent:type_name -> events.v1.Event
+	10, // 19: events.v1.Journal.milestones:type_name -> events.v1.Milestones
+	18, // 20: events.v1.Milestones.complete_since:type_name -> google.protobuf.Timestamp
+	13, // 21: events.v1.Milestones.blocks:type_name -> events.v1.Block
+	11, // 22: events.v1.Milestones.recent:type_name -> events.v1.Milestone
+	11, // 23: events.v1.Milestones.open:type_name -> events.v1.Milestone
+	0,  // 24: events.v1.Milestone.first:type_name -> events.v1.Event
+	0,  // 25: events.v1.Milestone.last:type_name -> events.v1.Event
+	11, // 26: events.v1.MilestoneList.milestones:type_name -> events.v1.Milestone
+	1,  // 27: events.v1.Block.last:type_name -> events.v1.Position
+	18, // 28: events.v1.Block.time:type_name -> google.protobuf.Timestamp
+	0,  // 29: events.v1.EventList.events:type_name -> events.v1.Event
+	5,  // 30: events.v1.EventService.WatchEvents:input_type -> events.v1.WatchEventsRequest
+	7,  // 31: events.v1.EventService.ReportEvents:input_type -> events.v1.ReportEventsRequest
+	19, // 32: events.v1.EventService.GetTimeline:input_type -> events.v1.GetTimelineRequest
+	6,  // 33: events.v1.EventService.WatchEvents:output_type -> events.v1.WatchEventsResponse
+	8,  // 34: events.v1.EventService.ReportEvents:output_type -> events.v1.ReportEventsResponse
+	20, // 35: events.v1.EventService.GetTimeline:output_type -> events.v1.GetTimelineResponse
+	33, // [33:36] is the sub-list for method output_type
+	30, // [30:33] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_events_v1_events_proto_init() }
@@ -1024,13 +1280,14 @@ func file_events_v1_events_proto_init() {
 	if File_events_v1_events_proto != nil {
 		return
 	}
+	file_events_v1_timeline_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_events_v1_events_proto_rawDesc), len(file_events_v1_events_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	EventService_WatchEvents_FullMethodName  = "/events.v1.EventService/WatchEvents"
 	EventService_ReportEvents_FullMethodName = "/events.v1.EventService/ReportEvents"
+	EventService_GetTimeline_FullMethodName  = "/events.v1.EventService/GetTimeline"
 )
 
 // EventServiceClient is the client API for EventService service.
@@ -39,6 +40,9 @@ type EventServiceClient interface {
 	// ReportEvents records actions on the tasks of the calling node. Events about other objects are counted as
 	// dropped. ResourceExhausted means that the node is rate limited and should retry later.
 	ReportEvents(ctx context.Context, in *ReportEventsRequest, opts ...grpc.CallOption) (*ReportEventsResponse, error)
+	// GetTimeline returns the history of the cluster, a stack, a service or a node. It fails with NotFound if the
+	// caller can see neither such an object nor its history.
+	GetTimeline(ctx context.Context, in *GetTimelineRequest, opts ...grpc.CallOption) (*GetTimelineResponse, error)
 }
 
 type eventServiceClient struct {
@@ -78,6 +82,16 @@ func (c *eventServiceClient) ReportEvents(ctx context.Context, in *ReportEventsR
 	return out, nil
 }
 
+func (c *eventServiceClient) GetTimeline(ctx context.Context, in *GetTimelineRequest, opts ...grpc.CallOption) (*GetTimelineResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetTimelineResponse)
+	err := c.cc.Invoke(ctx, EventService_GetTimeline_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // EventServiceServer is the server API for EventService service.
 // All implementations must embed UnimplementedEventServiceServer
 // for forward compatibility.
@@ -91,6 +105,9 @@ type EventServiceServer interface {
 	// ReportEvents records actions on the tasks of the calling node. Events about other objects are counted as
 	// dropped. ResourceExhausted means that the node is rate limited and should retry later.
 	ReportEvents(context.Context, *ReportEventsRequest) (*ReportEventsResponse, error)
+	// GetTimeline returns the history of the cluster, a stack, a service or a node. It fails with NotFound if the
+	// caller can see neither such an object nor its history.
+	GetTimeline(context.Context, *GetTimelineRequest) (*GetTimelineResponse, error)
 	mustEmbedUnimplementedEventServiceServer()
 }
 
@@ -107,6 +124,10 @@ func (UnimplementedEventServiceServer) WatchEvents(*WatchEventsRequest, grpc.Ser
 
 func (UnimplementedEventServiceServer) ReportEvents(context.Context, *ReportEventsRequest) (*ReportEventsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportEvents not implemented")
+}
+
+func (UnimplementedEventServiceServer) GetTimeline(context.Context, *GetTimelineRequest) (*GetTimelineResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetTimeline not implemented")
 }
 func (UnimplementedEventServiceServer) mustEmbedUnimplementedEventServiceServer() {}
 func (UnimplementedEventServiceServer) testEmbeddedByValue()                      {}
@@ -158,6 +179,24 @@ func _EventService_ReportEvents_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _EventService_GetTimeline_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetTimelineRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EventServiceServer).GetTimeline(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EventService_GetTimeline_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EventServiceServer).GetTimeline(ctx, req.(*GetTimelineRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // EventService_ServiceDesc is the grpc.ServiceDesc for EventService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -168,6 +207,10 @@ var EventService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportEvents",
 			Handler:    _EventService_ReportEvents_Handler,
+		},
+		{
+			MethodName: "GetTimeline",
+			Handler:    _EventService_GetTimeline_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -75,7 +75,9 @@ type ListFindingsResponse struct {
 	// findings are ordered by severity, errors first, and then by subject.
 	Findings []*v1.Finding `protobuf:"bytes,1,rep,name=findings,proto3" json:"findings,omitempty"`
 	// node_only is true if the node is not a manager, so that the list covers only that node.
-	NodeOnly      bool `protobuf:"varint,2,opt,name=node_only,json=nodeOnly,proto3" json:"node_only,omitempty"`
+	NodeOnly bool `protobuf:"varint,2,opt,name=node_only,json=nodeOnly,proto3" json:"node_only,omitempty"`
+	// incomplete is true if a quick list has no evidence from other nodes yet, such as the failed requests of routes.
+	Incomplete    bool `protobuf:"varint,3,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -124,16 +126,26 @@ func (x *ListFindingsResponse) GetNodeOnly() bool {
 	return false
 }
 
+func (x *ListFindingsResponse) GetIncomplete() bool {
+	if x != nil {
+		return x.Incomplete
+	}
+	return false
+}
+
 var File_why_v1_findings_proto protoreflect.FileDescriptor
 
 const file_why_v1_findings_proto_rawDesc = "" +
 	"\n" +
 	"\x15why/v1/findings.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/finding.proto\"+\n" +
 	"\x13ListFindingsRequest\x12\x14\n" +
-	"\x05quick\x18\x01 \x01(\bR\x05quick\"d\n" +
+	"\x05quick\x18\x01 \x01(\bR\x05quick\"\x84\x01\n" +
 	"\x14ListFindingsResponse\x12/\n" +
 	"\bfindings\x18\x01 \x03(\v2\x13.cluster.v1.FindingR\bfindings\x12\x1b\n" +
-	"\tnode_only\x18\x02 \x01(\bR\bnodeOnly2{\n" +
+	"\tnode_only\x18\x02 \x01(\bR\bnodeOnly\x12\x1e\n" +
+	"\n" +
+	"incomplete\x18\x03 \x01(\bR\n" +
+	"incomplete2{\n" +
 	"\x0eFindingService\x12i\n" +
 	"\fListFindings\x12\x1b.why.v1.ListFindingsRequest\x1a\x1c.why.v1.ListFindingsResponse\"\x1e\xc8\xf3\x18\x01\xd0\xf3\x18\x02\xda\xf3\x18\x02\x03\x04\xe2\xf4\x18\fread clusterB\x81\x01\n" +
 	"\n" +

@@ -96,7 +96,7 @@ func (p *Plan) dirtyOf(refs map[state.Ref]struct{}, now View) dirtySet {
 		case state.KindFile:
 			d.hosts = append(d.hosts, hostsWith(now, ref.ID)...)
 		case state.KindFileContent: // not part of the plan: nodes fetch the content of secrets and configs
-		case state.KindReceiver, state.KindSilence, state.KindBackupSet: // only managers use them
+		case state.KindReceiver, state.KindSilence, state.KindBackupSet, state.KindVolumeRestriction: // only managers use them
 		default: // state shared by all nodes
 			d.settings = true
 		}

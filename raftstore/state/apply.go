@@ -140,6 +140,8 @@ func (tx *tx) apply(c *raftpb.Change) error { //nolint:funlen // one case per ki
 		return tx.createVolume(k.CreateVolume)
 	case *raftpb.Change_UpdateVolume:
 		return tx.updateVolume(k.UpdateVolume)
+	case *raftpb.Change_PutVolumeRestriction:
+		return tx.putVolumeRestriction(k.PutVolumeRestriction)
 	case *raftpb.Change_RemoveVolumeCopy:
 		return tx.removeVolumeCopy(k.RemoveVolumeCopy)
 	case *raftpb.Change_StartVolumeMove:

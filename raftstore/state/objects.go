@@ -30,7 +30,8 @@ type objects struct {
 	receivers table[*clusterpb.Receiver]
 	silences  table[*clusterpb.Silence]
 
-	backupSets table[*clusterpb.BackupSet]
+	backupSets   table[*clusterpb.BackupSet]
+	restrictions table[*clusterpb.VolumeRestriction]
 }
 
 // database is the content of a State or of a command in progress.
@@ -96,7 +97,8 @@ func newObjects() objects {
 		receivers: newTable(receiverKind()),
 		silences:  newTable(silenceKind()),
 
-		backupSets: newTable(backupSetKind()),
+		backupSets:   newTable(backupSetKind()),
+		restrictions: newTable(volumeRestrictionKind()),
 	}
 }
 
@@ -105,6 +107,6 @@ func (o *objects) tables() []anyTable {
 	return []anyTable{
 		&o.cluster, &o.secrets, &o.networks, &o.files, &o.contents, &o.volumes, &o.nodes, &o.imageTags, &o.services,
 		&o.balancers, &o.hosts, &o.stacks, &o.documents, &o.tasks, &o.users, &o.receivers, &o.backupSets,
-		&o.silences, &o.requests,
+		&o.restrictions, &o.silences, &o.requests,
 	}
 }

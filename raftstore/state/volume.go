@@ -227,6 +227,9 @@ func (tx *tx) updateVolume(u *raftpb.UpdateVolume) error {
 	if u.Scope != nil {
 		v.Policy.Scope = u.GetScope()
 	}
+	if u.GetRelease() {
+		tx.setRestrictedWriters(u.GetName(), nil)
+	}
 	tx.putVolume(v)
 	return nil
 }

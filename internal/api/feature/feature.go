@@ -116,6 +116,8 @@ const (
 
 	NamedVerdicts = Gate(format.Seventh) // the failure of a backup test outlasts the verdicts of other tests
 
+	VolumeRestrictions = Gate(format.Seventh) // a volume stays as restricted as the tasks that have written to it
+
 	LostRestores = Gate(format.Seventh) // a user's restore that ends when the lost data returns
 
 	StackRestores = Gate(format.Seventh) // restores that create a volume with its policy, or read another cluster's backups

@@ -231,8 +231,10 @@ type VolumeView struct {
 	PauseWarning string `protobuf:"bytes,50,opt,name=pause_warning,json=pauseWarning,proto3" json:"pause_warning,omitempty"`
 	// former_retentions still apply, because protection has a shorter retention.
 	FormerRetentions []*v1.RetentionSetting `protobuf:"bytes,60,rep,name=former_retentions,json=formerRetentions,proto3" json:"former_retentions,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// restricted_by are the services whose restrictions apply to the volume, because they have written to it.
+	RestrictedBy  []*v1.RestrictedWriter `protobuf:"bytes,70,rep,name=restricted_by,json=restrictedBy,proto3" json:"restricted_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *VolumeView) Reset() {
@@ -373,6 +375,13 @@ func (x *VolumeView) GetPauseWarning() string {
 func (x *VolumeView) GetFormerRetentions() []*v1.RetentionSetting {
 	if x != nil {
 		return x.FormerRetentions
+	}
+	return nil
+}
+
+func (x *VolumeView) GetRestrictedBy() []*v1.RestrictedWriter {
+	if x != nil {
+		return x.RestrictedBy
 	}
 	return nil
 }
@@ -979,8 +988,9 @@ type UpdateVolumeRequest struct {
 	// availability is left unchanged if it is unspecified.
 	Availability v1.VolumePolicy_Availability `protobuf:"varint,2,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
 	// add_labels are applied after remove_labels.
-	AddLabels    map[string]string `protobuf:"bytes,3,rep,name=add_labels,json=addLabels,proto3" json:"add_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	RemoveLabels []string          `protobuf:"bytes,4,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
+	AddLabels map[string]string `protobuf:"bytes,3,rep,name=add_labels,json=addLabels,proto3" json:"add_labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// An admin's removal of the label muster.admin-only also clears VolumeView.restricted_by.
+	RemoveLabels []string `protobuf:"bytes,4,rep,name=remove_labels,json=removeLabels,proto3" json:"remove_labels,omitempty"`
 	// scope is SINGLE, or unspecified to leave it unchanged. At most one node may have data of the volume.
 	Scope         v1.VolumePolicy_Scope `protobuf:"varint,10,opt,name=scope,proto3,enum=cluster.v1.VolumePolicy_Scope" json:"scope,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1665,14 +1675,14 @@ var File_control_v1_volume_proto protoreflect.FileDescriptor
 const file_control_v1_volume_proto_rawDesc = "" +
 	"\n" +
 	"\x17control/v1/volume.proto\x12\n" +
-	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
+	"control.v1\x1a\x12call/v1/call.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x17cluster/v1/docker.proto\x1a\x1bcluster/v1/protection.proto\x1a\x1ccluster/v1/restriction.proto\x1a\x18cluster/v1/standby.proto\x1a\x17cluster/v1/volume.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16node/v1/snapshot.proto\"P\n" +
 	"\x12ListVolumesRequest\x12\x1b\n" +
 	"\tpage_size\x18\x01 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"o\n" +
 	"\x13ListVolumesResponse\x120\n" +
 	"\avolumes\x18\x01 \x03(\v2\x16.control.v1.VolumeViewR\avolumes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xd5\x05\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x98\x06\n" +
 	"\n" +
 	"VolumeView\x12*\n" +
 	"\x06volume\x18\x01 \x01(\v2\x12.cluster.v1.VolumeR\x06volume\x122\n" +
@@ -1696,7 +1706,8 @@ const file_control_v1_volume_proto_rawDesc = "" +
 	"\astandby\x18\v \x01(\v2\x17.control.v1.StandbyViewR\astandby\x12\x1a\n" +
 	"\bwarnings\x18\x1e \x03(\tR\bwarnings\x12#\n" +
 	"\rpause_warning\x182 \x01(\tR\fpauseWarning\x12I\n" +
-	"\x11former_retentions\x18< \x03(\v2\x1c.cluster.v1.RetentionSettingR\x10formerRetentions\"\xfb\x01\n" +
+	"\x11former_retentions\x18< \x03(\v2\x1c.cluster.v1.RetentionSettingR\x10formerRetentions\x12A\n" +
+	"\rrestricted_by\x18F \x03(\v2\x1c.cluster.v1.RestrictedWriterR\frestrictedBy\"\xfb\x01\n" +
 	"\vStandbyView\x12\x1a\n" +
 	"\bhostname\x18\x01 \x01(\tR\bhostname\x12.\n" +
 	"\x05round\x18\x02 \x01(\v2\x18.cluster.v1.StandbyRoundR\x05round\x12%\n" +
@@ -1864,23 +1875,24 @@ var (
 		(*v1.BackupStatus)(nil),                   // 29: cluster.v1.BackupStatus
 		(*v1.BackupTestStatus)(nil),               // 30: cluster.v1.BackupTestStatus
 		(*v1.RetentionSetting)(nil),               // 31: cluster.v1.RetentionSetting
-		(*v1.StandbyRound)(nil),                   // 32: cluster.v1.StandbyRound
-		(*timestamppb.Timestamp)(nil),             // 33: google.protobuf.Timestamp
-		(*v1.NodeVolume)(nil),                     // 34: cluster.v1.NodeVolume
-		(*v1.VolumeSpec)(nil),                     // 35: cluster.v1.VolumeSpec
-		(*v1.VolumePolicy)(nil),                   // 36: cluster.v1.VolumePolicy
-		(*v1.DockerForm)(nil),                     // 37: cluster.v1.DockerForm
-		v1.VolumePolicy_Availability(0),           // 38: cluster.v1.VolumePolicy.Availability
-		v1.VolumePolicy_Scope(0),                  // 39: cluster.v1.VolumePolicy.Scope
-		(*durationpb.Duration)(nil),               // 40: google.protobuf.Duration
-		(*v11.CreateVolumeSnapshotRequest)(nil),   // 41: node.v1.CreateVolumeSnapshotRequest
-		(*v11.ListVolumeSnapshotsRequest)(nil),    // 42: node.v1.ListVolumeSnapshotsRequest
-		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 43: node.v1.RemoveVolumeSnapshotRequest
-		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 44: node.v1.RestoreVolumeSnapshotRequest
-		(*v11.CreateVolumeSnapshotResponse)(nil),  // 45: node.v1.CreateVolumeSnapshotResponse
-		(*v11.ListVolumeSnapshotsResponse)(nil),   // 46: node.v1.ListVolumeSnapshotsResponse
-		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 47: node.v1.RemoveVolumeSnapshotResponse
-		(*v11.RestoreVolumeSnapshotResponse)(nil), // 48: node.v1.RestoreVolumeSnapshotResponse
+		(*v1.RestrictedWriter)(nil),               // 32: cluster.v1.RestrictedWriter
+		(*v1.StandbyRound)(nil),                   // 33: cluster.v1.StandbyRound
+		(*timestamppb.Timestamp)(nil),             // 34: google.protobuf.Timestamp
+		(*v1.NodeVolume)(nil),                     // 35: cluster.v1.NodeVolume
+		(*v1.VolumeSpec)(nil),                     // 36: cluster.v1.VolumeSpec
+		(*v1.VolumePolicy)(nil),                   // 37: cluster.v1.VolumePolicy
+		(*v1.DockerForm)(nil),                     // 38: cluster.v1.DockerForm
+		v1.VolumePolicy_Availability(0),           // 39: cluster.v1.VolumePolicy.Availability
+		v1.VolumePolicy_Scope(0),                  // 40: cluster.v1.VolumePolicy.Scope
+		(*durationpb.Duration)(nil),               // 41: google.protobuf.Duration
+		(*v11.CreateVolumeSnapshotRequest)(nil),   // 42: node.v1.CreateVolumeSnapshotRequest
+		(*v11.ListVolumeSnapshotsRequest)(nil),    // 43: node.v1.ListVolumeSnapshotsRequest
+		(*v11.RemoveVolumeSnapshotRequest)(nil),   // 44: node.v1.RemoveVolumeSnapshotRequest
+		(*v11.RestoreVolumeSnapshotRequest)(nil),  // 45: node.v1.RestoreVolumeSnapshotRequest
+		(*v11.CreateVolumeSnapshotResponse)(nil),  // 46: node.v1.CreateVolumeSnapshotResponse
+		(*v11.ListVolumeSnapshotsResponse)(nil),   // 47: node.v1.ListVolumeSnapshotsResponse
+		(*v11.RemoveVolumeSnapshotResponse)(nil),  // 48: node.v1.RemoveVolumeSnapshotResponse
+		(*v11.RestoreVolumeSnapshotResponse)(nil), // 49: node.v1.RestoreVolumeSnapshotResponse
 	}
 )
 
@@ -1894,55 +1906,56 @@ var file_control_v1_volume_proto_depIdxs = []int32{
 	30, // 6: control.v1.VolumeView.backup_test:type_name -> cluster.v1.BackupTestStatus
 	4,  // 7: control.v1.VolumeView.standby:type_name -> control.v1.StandbyView
 	31, // 8: control.v1.VolumeView.former_retentions:type_name -> cluster.v1.RetentionSetting
-	32, // 9: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
-	0,  // 10: control.v1.ListedCopy.kind:type_name -> control.v1.ListedCopy.Kind
-	33, // 11: control.v1.ListedCopy.at:type_name -> google.protobuf.Timestamp
-	34, // 12: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
-	3,  // 13: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
-	5,  // 14: control.v1.GetVolumeResponse.copies:type_name -> control.v1.ListedCopy
-	35, // 15: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
-	36, // 16: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
-	37, // 17: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
-	3,  // 18: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	38, // 19: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	25, // 20: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
-	39, // 21: control.v1.UpdateVolumeRequest.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	3,  // 22: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
-	40, // 23: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
-	3,  // 24: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
-	1,  // 25: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
-	7,  // 26: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
-	9,  // 27: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
-	11, // 28: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
-	13, // 29: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
-	15, // 30: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
-	17, // 31: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
-	19, // 32: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
-	21, // 33: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
-	23, // 34: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
-	41, // 35: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
-	42, // 36: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
-	43, // 37: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
-	44, // 38: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
-	2,  // 39: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
-	8,  // 40: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
-	10, // 41: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
-	12, // 42: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
-	14, // 43: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
-	16, // 44: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
-	18, // 45: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
-	20, // 46: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
-	22, // 47: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
-	24, // 48: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
-	45, // 49: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
-	46, // 50: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
-	47, // 51: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
-	48, // 52: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
-	39, // [39:53] is the sub-list for method output_type
-	25, // [25:39] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	32, // 9: control.v1.VolumeView.restricted_by:type_name -> cluster.v1.RestrictedWriter
+	33, // 10: control.v1.StandbyView.round:type_name -> cluster.v1.StandbyRound
+	0,  // 11: control.v1.ListedCopy.kind:type_name -> control.v1.ListedCopy.Kind
+	34, // 12: control.v1.ListedCopy.at:type_name -> google.protobuf.Timestamp
+	35, // 13: control.v1.VolumeHolder.volume:type_name -> cluster.v1.NodeVolume
+	3,  // 14: control.v1.GetVolumeResponse.volume:type_name -> control.v1.VolumeView
+	5,  // 15: control.v1.GetVolumeResponse.copies:type_name -> control.v1.ListedCopy
+	36, // 16: control.v1.CreateVolumeRequest.spec:type_name -> cluster.v1.VolumeSpec
+	37, // 17: control.v1.CreateVolumeRequest.policy:type_name -> cluster.v1.VolumePolicy
+	38, // 18: control.v1.CreateVolumeRequest.docker_form:type_name -> cluster.v1.DockerForm
+	3,  // 19: control.v1.CreateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	39, // 20: control.v1.UpdateVolumeRequest.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	25, // 21: control.v1.UpdateVolumeRequest.add_labels:type_name -> control.v1.UpdateVolumeRequest.AddLabelsEntry
+	40, // 22: control.v1.UpdateVolumeRequest.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	3,  // 23: control.v1.UpdateVolumeResponse.volume:type_name -> control.v1.VolumeView
+	41, // 24: control.v1.MoveVolumesRequest.max_downtime:type_name -> google.protobuf.Duration
+	3,  // 25: control.v1.ChooseVolumeCopyResponse.volume:type_name -> control.v1.VolumeView
+	1,  // 26: control.v1.VolumeService.ListVolumes:input_type -> control.v1.ListVolumesRequest
+	7,  // 27: control.v1.VolumeService.GetVolume:input_type -> control.v1.GetVolumeRequest
+	9,  // 28: control.v1.VolumeService.CreateVolume:input_type -> control.v1.CreateVolumeRequest
+	11, // 29: control.v1.VolumeService.RemoveVolume:input_type -> control.v1.RemoveVolumeRequest
+	13, // 30: control.v1.VolumeService.UpdateVolume:input_type -> control.v1.UpdateVolumeRequest
+	15, // 31: control.v1.VolumeService.MoveVolumes:input_type -> control.v1.MoveVolumesRequest
+	17, // 32: control.v1.VolumeService.CancelVolumeMove:input_type -> control.v1.CancelVolumeMoveRequest
+	19, // 33: control.v1.VolumeService.ChooseVolumeCopy:input_type -> control.v1.ChooseVolumeCopyRequest
+	21, // 34: control.v1.VolumeService.BackupVolume:input_type -> control.v1.BackupVolumeRequest
+	23, // 35: control.v1.VolumeService.RestoreVolume:input_type -> control.v1.RestoreVolumeRequest
+	42, // 36: control.v1.VolumeService.CreateVolumeSnapshot:input_type -> node.v1.CreateVolumeSnapshotRequest
+	43, // 37: control.v1.VolumeService.ListVolumeSnapshots:input_type -> node.v1.ListVolumeSnapshotsRequest
+	44, // 38: control.v1.VolumeService.RemoveVolumeSnapshot:input_type -> node.v1.RemoveVolumeSnapshotRequest
+	45, // 39: control.v1.VolumeService.RestoreVolumeSnapshot:input_type -> node.v1.RestoreVolumeSnapshotRequest
+	2,  // 40: control.v1.VolumeService.ListVolumes:output_type -> control.v1.ListVolumesResponse
+	8,  // 41: control.v1.VolumeService.GetVolume:output_type -> control.v1.GetVolumeResponse
+	10, // 42: control.v1.VolumeService.CreateVolume:output_type -> control.v1.CreateVolumeResponse
+	12, // 43: control.v1.VolumeService.RemoveVolume:output_type -> control.v1.RemoveVolumeResponse
+	14, // 44: control.v1.VolumeService.UpdateVolume:output_type -> control.v1.UpdateVolumeResponse
+	16, // 45: control.v1.VolumeService.MoveVolumes:output_type -> control.v1.MoveVolumesResponse
+	18, // 46: control.v1.VolumeService.CancelVolumeMove:output_type -> control.v1.CancelVolumeMoveResponse
+	20, // 47: control.v1.VolumeService.ChooseVolumeCopy:output_type -> control.v1.ChooseVolumeCopyResponse
+	22, // 48: control.v1.VolumeService.BackupVolume:output_type -> control.v1.BackupVolumeResponse
+	24, // 49: control.v1.VolumeService.RestoreVolume:output_type -> control.v1.RestoreVolumeResponse
+	46, // 50: control.v1.VolumeService.CreateVolumeSnapshot:output_type -> node.v1.CreateVolumeSnapshotResponse
+	47, // 51: control.v1.VolumeService.ListVolumeSnapshots:output_type -> node.v1.ListVolumeSnapshotsResponse
+	48, // 52: control.v1.VolumeService.RemoveVolumeSnapshot:output_type -> node.v1.RemoveVolumeSnapshotResponse
+	49, // 53: control.v1.VolumeService.RestoreVolumeSnapshot:output_type -> node.v1.RestoreVolumeSnapshotResponse
+	40, // [40:54] is the sub-list for method output_type
+	26, // [26:40] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_control_v1_volume_proto_init() }

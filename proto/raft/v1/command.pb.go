@@ -196,6 +196,7 @@ type Change struct {
 	//	*Change_DeleteSilence
 	//	*Change_CreateBackupKey
 	//	*Change_PutBackupSet
+	//	*Change_PutVolumeRestriction
 	//	*Change_Note
 	Kind          isChange_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
@@ -842,6 +843,15 @@ func (x *Change) GetPutBackupSet() *PutBackupSet {
 	return nil
 }
 
+func (x *Change) GetPutVolumeRestriction() *PutVolumeRestriction {
+	if x != nil {
+		if x, ok := x.Kind.(*Change_PutVolumeRestriction); ok {
+			return x.PutVolumeRestriction
+		}
+	}
+	return nil
+}
+
 func (x *Change) GetNote() *v1.Note {
 	if x != nil {
 		if x, ok := x.Kind.(*Change_Note); ok {
@@ -1123,6 +1133,10 @@ type Change_PutBackupSet struct {
 	PutBackupSet *PutBackupSet `protobuf:"bytes,351,opt,name=put_backup_set,json=putBackupSet,proto3,oneof"`
 }
 
+type Change_PutVolumeRestriction struct {
+	PutVolumeRestriction *PutVolumeRestriction `protobuf:"bytes,620,opt,name=put_volume_restriction,json=putVolumeRestriction,proto3,oneof"`
+}
+
 type Change_Note struct {
 	// note records an event and changes no object.
 	Note *v1.Note `protobuf:"bytes,40,opt,name=note,proto3,oneof"`
@@ -1261,6 +1275,8 @@ func (*Change_DeleteSilence) isChange_Kind() {}
 func (*Change_CreateBackupKey) isChange_Kind() {}
 
 func (*Change_PutBackupSet) isChange_Kind() {}
+
+func (*Change_PutVolumeRestriction) isChange_Kind() {}
 
 func (*Change_Note) isChange_Kind() {}
 
@@ -2860,7 +2876,9 @@ type UpdateVolume struct {
 	Labels       map[string]string             `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Availability v12.VolumePolicy_Availability `protobuf:"varint,4,opt,name=availability,proto3,enum=cluster.v1.VolumePolicy_Availability" json:"availability,omitempty"`
 	// scope is left unchanged if it is absent.
-	Scope         *v12.VolumePolicy_Scope `protobuf:"varint,10,opt,name=scope,proto3,enum=cluster.v1.VolumePolicy_Scope,oneof" json:"scope,omitempty"`
+	Scope *v12.VolumePolicy_Scope `protobuf:"varint,10,opt,name=scope,proto3,enum=cluster.v1.VolumePolicy_Scope,oneof" json:"scope,omitempty"`
+	// release removes all writers from the volume's VolumeRestriction.
+	Release       bool `protobuf:"varint,70,opt,name=release,proto3" json:"release,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2930,6 +2948,67 @@ func (x *UpdateVolume) GetScope() v12.VolumePolicy_Scope {
 	return v12.VolumePolicy_Scope(0)
 }
 
+func (x *UpdateVolume) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+// PutVolumeRestriction stores or deletes a restriction. It is rejected with a conflict unless restriction.version is the
+// stored version, or 0 if there is none.
+type PutVolumeRestriction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Restriction   *v12.VolumeRestriction `protobuf:"bytes,1,opt,name=restriction,proto3" json:"restriction,omitempty"`
+	Remove        bool                   `protobuf:"varint,2,opt,name=remove,proto3" json:"remove,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PutVolumeRestriction) Reset() {
+	*x = PutVolumeRestriction{}
+	mi := &file_raft_v1_command_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PutVolumeRestriction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PutVolumeRestriction) ProtoMessage() {}
+
+func (x *PutVolumeRestriction) ProtoReflect() protoreflect.Message {
+	mi := &file_raft_v1_command_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PutVolumeRestriction.ProtoReflect.Descriptor instead.
+func (*PutVolumeRestriction) Descriptor() ([]byte, []int) {
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *PutVolumeRestriction) GetRestriction() *v12.VolumeRestriction {
+	if x != nil {
+		return x.Restriction
+	}
+	return nil
+}
+
+func (x *PutVolumeRestriction) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
 // SetVolumeStatus replaces one of the fields of a volume's record that the managers maintain. It creates the record of
 // a volume that only nodes have reported.
 type SetVolumeStatus struct {
@@ -2951,7 +3030,7 @@ type SetVolumeStatus struct {
 
 func (x *SetVolumeStatus) Reset() {
 	*x = SetVolumeStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +3042,7 @@ func (x *SetVolumeStatus) String() string {
 func (*SetVolumeStatus) ProtoMessage() {}
 
 func (x *SetVolumeStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[30]
+	mi := &file_raft_v1_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +3055,7 @@ func (x *SetVolumeStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVolumeStatus.ProtoReflect.Descriptor instead.
 func (*SetVolumeStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{30}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetVolumeStatus) GetName() string {
@@ -3063,7 +3142,7 @@ type StartVolumeMove struct {
 
 func (x *StartVolumeMove) Reset() {
 	*x = StartVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3154,7 @@ func (x *StartVolumeMove) String() string {
 func (*StartVolumeMove) ProtoMessage() {}
 
 func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[31]
+	mi := &file_raft_v1_command_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3167,7 @@ func (x *StartVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartVolumeMove.ProtoReflect.Descriptor instead.
 func (*StartVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{31}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *StartVolumeMove) GetNames() []string {
@@ -3121,7 +3200,7 @@ type AdvanceVolumeMove struct {
 
 func (x *AdvanceVolumeMove) Reset() {
 	*x = AdvanceVolumeMove{}
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3133,7 +3212,7 @@ func (x *AdvanceVolumeMove) String() string {
 func (*AdvanceVolumeMove) ProtoMessage() {}
 
 func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[32]
+	mi := &file_raft_v1_command_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3146,7 +3225,7 @@ func (x *AdvanceVolumeMove) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdvanceVolumeMove.ProtoReflect.Descriptor instead.
 func (*AdvanceVolumeMove) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{32}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AdvanceVolumeMove) GetId() string {
@@ -3194,7 +3273,7 @@ type PutVolumeRestores struct {
 
 func (x *PutVolumeRestores) Reset() {
 	*x = PutVolumeRestores{}
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3206,7 +3285,7 @@ func (x *PutVolumeRestores) String() string {
 func (*PutVolumeRestores) ProtoMessage() {}
 
 func (x *PutVolumeRestores) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[33]
+	mi := &file_raft_v1_command_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3219,7 +3298,7 @@ func (x *PutVolumeRestores) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutVolumeRestores.ProtoReflect.Descriptor instead.
 func (*PutVolumeRestores) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutVolumeRestores) GetItems() []*PutVolumeRestores_Item {
@@ -3239,7 +3318,7 @@ type SetDataRestore struct {
 
 func (x *SetDataRestore) Reset() {
 	*x = SetDataRestore{}
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3251,7 +3330,7 @@ func (x *SetDataRestore) String() string {
 func (*SetDataRestore) ProtoMessage() {}
 
 func (x *SetDataRestore) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[34]
+	mi := &file_raft_v1_command_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3264,7 +3343,7 @@ func (x *SetDataRestore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDataRestore.ProtoReflect.Descriptor instead.
 func (*SetDataRestore) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{34}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetDataRestore) GetRestore() *v12.DataRestore {
@@ -3286,7 +3365,7 @@ type ChooseVolumeCopy struct {
 
 func (x *ChooseVolumeCopy) Reset() {
 	*x = ChooseVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3298,7 +3377,7 @@ func (x *ChooseVolumeCopy) String() string {
 func (*ChooseVolumeCopy) ProtoMessage() {}
 
 func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[35]
+	mi := &file_raft_v1_command_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3311,7 +3390,7 @@ func (x *ChooseVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChooseVolumeCopy.ProtoReflect.Descriptor instead.
 func (*ChooseVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{35}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChooseVolumeCopy) GetName() string {
@@ -3339,7 +3418,7 @@ type RemoveVolumeCopy struct {
 
 func (x *RemoveVolumeCopy) Reset() {
 	*x = RemoveVolumeCopy{}
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3351,7 +3430,7 @@ func (x *RemoveVolumeCopy) String() string {
 func (*RemoveVolumeCopy) ProtoMessage() {}
 
 func (x *RemoveVolumeCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[36]
+	mi := &file_raft_v1_command_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3364,7 +3443,7 @@ func (x *RemoveVolumeCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeCopy.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeCopy) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{36}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemoveVolumeCopy) GetName() string {
@@ -3392,7 +3471,7 @@ type RemoveVolume struct {
 
 func (x *RemoveVolume) Reset() {
 	*x = RemoveVolume{}
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3483,7 @@ func (x *RemoveVolume) String() string {
 func (*RemoveVolume) ProtoMessage() {}
 
 func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[37]
+	mi := &file_raft_v1_command_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3496,7 @@ func (x *RemoveVolume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolume.ProtoReflect.Descriptor instead.
 func (*RemoveVolume) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{37}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveVolume) GetName() string {
@@ -3442,7 +3521,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3454,7 +3533,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[38]
+	mi := &file_raft_v1_command_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3467,7 +3546,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{38}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *PutNode) GetId() string {
@@ -3522,7 +3601,7 @@ type ObserveNode struct {
 
 func (x *ObserveNode) Reset() {
 	*x = ObserveNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3534,7 +3613,7 @@ func (x *ObserveNode) String() string {
 func (*ObserveNode) ProtoMessage() {}
 
 func (x *ObserveNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[39]
+	mi := &file_raft_v1_command_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3547,7 +3626,7 @@ func (x *ObserveNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveNode.ProtoReflect.Descriptor instead.
 func (*ObserveNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{39}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ObserveNode) GetId() string {
@@ -3609,7 +3688,7 @@ type NodeAddresses struct {
 
 func (x *NodeAddresses) Reset() {
 	*x = NodeAddresses{}
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3700,7 @@ func (x *NodeAddresses) String() string {
 func (*NodeAddresses) ProtoMessage() {}
 
 func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[40]
+	mi := &file_raft_v1_command_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3713,7 @@ func (x *NodeAddresses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeAddresses.ProtoReflect.Descriptor instead.
 func (*NodeAddresses) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{40}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *NodeAddresses) GetAddresses() []string {
@@ -3654,7 +3733,7 @@ type NodeImages struct {
 
 func (x *NodeImages) Reset() {
 	*x = NodeImages{}
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3745,7 @@ func (x *NodeImages) String() string {
 func (*NodeImages) ProtoMessage() {}
 
 func (x *NodeImages) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[41]
+	mi := &file_raft_v1_command_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3758,7 @@ func (x *NodeImages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeImages.ProtoReflect.Descriptor instead.
 func (*NodeImages) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{41}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *NodeImages) GetImages() []*v12.NodeImage {
@@ -3699,7 +3778,7 @@ type NodeVolumes struct {
 
 func (x *NodeVolumes) Reset() {
 	*x = NodeVolumes{}
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3711,7 +3790,7 @@ func (x *NodeVolumes) String() string {
 func (*NodeVolumes) ProtoMessage() {}
 
 func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[42]
+	mi := &file_raft_v1_command_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3724,7 +3803,7 @@ func (x *NodeVolumes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeVolumes.ProtoReflect.Descriptor instead.
 func (*NodeVolumes) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{42}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *NodeVolumes) GetVolumes() []*v12.NodeVolume {
@@ -3746,7 +3825,7 @@ type DeleteNode struct {
 
 func (x *DeleteNode) Reset() {
 	*x = DeleteNode{}
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3758,7 +3837,7 @@ func (x *DeleteNode) String() string {
 func (*DeleteNode) ProtoMessage() {}
 
 func (x *DeleteNode) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[43]
+	mi := &file_raft_v1_command_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3771,7 +3850,7 @@ func (x *DeleteNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteNode.ProtoReflect.Descriptor instead.
 func (*DeleteNode) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{43}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteNode) GetId() string {
@@ -3828,7 +3907,7 @@ type PutService struct {
 
 func (x *PutService) Reset() {
 	*x = PutService{}
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +3919,7 @@ func (x *PutService) String() string {
 func (*PutService) ProtoMessage() {}
 
 func (x *PutService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[44]
+	mi := &file_raft_v1_command_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +3932,7 @@ func (x *PutService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutService.ProtoReflect.Descriptor instead.
 func (*PutService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{44}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *PutService) GetId() string {
@@ -3973,7 +4052,7 @@ type ClearPrerequisites struct {
 
 func (x *ClearPrerequisites) Reset() {
 	*x = ClearPrerequisites{}
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3985,7 +4064,7 @@ func (x *ClearPrerequisites) String() string {
 func (*ClearPrerequisites) ProtoMessage() {}
 
 func (x *ClearPrerequisites) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[45]
+	mi := &file_raft_v1_command_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3998,7 +4077,7 @@ func (x *ClearPrerequisites) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClearPrerequisites.ProtoReflect.Descriptor instead.
 func (*ClearPrerequisites) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{45}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ClearPrerequisites) GetServiceId() string {
@@ -4033,7 +4112,7 @@ type FollowedFailure struct {
 
 func (x *FollowedFailure) Reset() {
 	*x = FollowedFailure{}
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4045,7 +4124,7 @@ func (x *FollowedFailure) String() string {
 func (*FollowedFailure) ProtoMessage() {}
 
 func (x *FollowedFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[46]
+	mi := &file_raft_v1_command_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4058,7 +4137,7 @@ func (x *FollowedFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowedFailure.ProtoReflect.Descriptor instead.
 func (*FollowedFailure) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{46}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *FollowedFailure) GetStarted() bool {
@@ -4080,7 +4159,7 @@ type SetImageChecks struct {
 
 func (x *SetImageChecks) Reset() {
 	*x = SetImageChecks{}
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4092,7 +4171,7 @@ func (x *SetImageChecks) String() string {
 func (*SetImageChecks) ProtoMessage() {}
 
 func (x *SetImageChecks) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[47]
+	mi := &file_raft_v1_command_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4105,7 +4184,7 @@ func (x *SetImageChecks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetImageChecks.ProtoReflect.Descriptor instead.
 func (*SetImageChecks) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{47}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetImageChecks) GetServiceId() string {
@@ -4142,7 +4221,7 @@ type DeleteService struct {
 
 func (x *DeleteService) Reset() {
 	*x = DeleteService{}
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4154,7 +4233,7 @@ func (x *DeleteService) String() string {
 func (*DeleteService) ProtoMessage() {}
 
 func (x *DeleteService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[48]
+	mi := &file_raft_v1_command_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4167,7 +4246,7 @@ func (x *DeleteService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteService.ProtoReflect.Descriptor instead.
 func (*DeleteService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{48}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *DeleteService) GetId() string {
@@ -4196,7 +4275,7 @@ type PauseService struct {
 
 func (x *PauseService) Reset() {
 	*x = PauseService{}
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4287,7 @@ func (x *PauseService) String() string {
 func (*PauseService) ProtoMessage() {}
 
 func (x *PauseService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[49]
+	mi := &file_raft_v1_command_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4300,7 @@ func (x *PauseService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseService.ProtoReflect.Descriptor instead.
 func (*PauseService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{49}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *PauseService) GetId() string {
@@ -4261,7 +4340,7 @@ type AutoscaleService struct {
 
 func (x *AutoscaleService) Reset() {
 	*x = AutoscaleService{}
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4352,7 @@ func (x *AutoscaleService) String() string {
 func (*AutoscaleService) ProtoMessage() {}
 
 func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[50]
+	mi := &file_raft_v1_command_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4365,7 @@ func (x *AutoscaleService) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AutoscaleService.ProtoReflect.Descriptor instead.
 func (*AutoscaleService) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{50}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AutoscaleService) GetId() string {
@@ -4336,7 +4415,7 @@ type SetJobStatus struct {
 
 func (x *SetJobStatus) Reset() {
 	*x = SetJobStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4348,7 +4427,7 @@ func (x *SetJobStatus) String() string {
 func (*SetJobStatus) ProtoMessage() {}
 
 func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[51]
+	mi := &file_raft_v1_command_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4361,7 +4440,7 @@ func (x *SetJobStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetJobStatus.ProtoReflect.Descriptor instead.
 func (*SetJobStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{51}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SetJobStatus) GetServiceId() string {
@@ -4404,7 +4483,7 @@ type SetUpdateStatus struct {
 
 func (x *SetUpdateStatus) Reset() {
 	*x = SetUpdateStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4416,7 +4495,7 @@ func (x *SetUpdateStatus) String() string {
 func (*SetUpdateStatus) ProtoMessage() {}
 
 func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[52]
+	mi := &file_raft_v1_command_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4429,7 +4508,7 @@ func (x *SetUpdateStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetUpdateStatus.ProtoReflect.Descriptor instead.
 func (*SetUpdateStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{52}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetUpdateStatus) GetServiceId() string {
@@ -4500,7 +4579,7 @@ type SetRebalanceStatus struct {
 
 func (x *SetRebalanceStatus) Reset() {
 	*x = SetRebalanceStatus{}
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4512,7 +4591,7 @@ func (x *SetRebalanceStatus) String() string {
 func (*SetRebalanceStatus) ProtoMessage() {}
 
 func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[53]
+	mi := &file_raft_v1_command_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4525,7 +4604,7 @@ func (x *SetRebalanceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceStatus.ProtoReflect.Descriptor instead.
 func (*SetRebalanceStatus) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{53}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *SetRebalanceStatus) GetServiceId() string {
@@ -4593,7 +4672,7 @@ type ChangeStack struct {
 
 func (x *ChangeStack) Reset() {
 	*x = ChangeStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4605,7 +4684,7 @@ func (x *ChangeStack) String() string {
 func (*ChangeStack) ProtoMessage() {}
 
 func (x *ChangeStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[54]
+	mi := &file_raft_v1_command_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4618,7 +4697,7 @@ func (x *ChangeStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeStack.ProtoReflect.Descriptor instead.
 func (*ChangeStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{54}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ChangeStack) GetName() string {
@@ -4797,7 +4876,7 @@ type WriteVolatile struct {
 
 func (x *WriteVolatile) Reset() {
 	*x = WriteVolatile{}
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4809,7 +4888,7 @@ func (x *WriteVolatile) String() string {
 func (*WriteVolatile) ProtoMessage() {}
 
 func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[55]
+	mi := &file_raft_v1_command_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4822,7 +4901,7 @@ func (x *WriteVolatile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteVolatile.ProtoReflect.Descriptor instead.
 func (*WriteVolatile) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{55}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *WriteVolatile) GetDocument() *v12.Document {
@@ -4858,7 +4937,7 @@ type PutBalancer struct {
 
 func (x *PutBalancer) Reset() {
 	*x = PutBalancer{}
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4870,7 +4949,7 @@ func (x *PutBalancer) String() string {
 func (*PutBalancer) ProtoMessage() {}
 
 func (x *PutBalancer) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[56]
+	mi := &file_raft_v1_command_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4883,7 +4962,7 @@ func (x *PutBalancer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutBalancer.ProtoReflect.Descriptor instead.
 func (*PutBalancer) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{56}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *PutBalancer) GetId() string {
@@ -4911,7 +4990,7 @@ type SweepStack struct {
 
 func (x *SweepStack) Reset() {
 	*x = SweepStack{}
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4923,7 +5002,7 @@ func (x *SweepStack) String() string {
 func (*SweepStack) ProtoMessage() {}
 
 func (x *SweepStack) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[57]
+	mi := &file_raft_v1_command_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4936,7 +5015,7 @@ func (x *SweepStack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SweepStack.ProtoReflect.Descriptor instead.
 func (*SweepStack) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{57}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *SweepStack) GetName() string {
@@ -4956,7 +5035,7 @@ type CreateTask struct {
 
 func (x *CreateTask) Reset() {
 	*x = CreateTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4968,7 +5047,7 @@ func (x *CreateTask) String() string {
 func (*CreateTask) ProtoMessage() {}
 
 func (x *CreateTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[58]
+	mi := &file_raft_v1_command_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4981,7 +5060,7 @@ func (x *CreateTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTask.ProtoReflect.Descriptor instead.
 func (*CreateTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{58}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CreateTask) GetTask() *v12.Task {
@@ -5007,7 +5086,7 @@ type AssignTask struct {
 
 func (x *AssignTask) Reset() {
 	*x = AssignTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[59]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5019,7 +5098,7 @@ func (x *AssignTask) String() string {
 func (*AssignTask) ProtoMessage() {}
 
 func (x *AssignTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[59]
+	mi := &file_raft_v1_command_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5032,7 +5111,7 @@ func (x *AssignTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AssignTask.ProtoReflect.Descriptor instead.
 func (*AssignTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{59}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AssignTask) GetId() string {
@@ -5077,7 +5156,7 @@ type ConnectTask struct {
 
 func (x *ConnectTask) Reset() {
 	*x = ConnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[60]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5089,7 +5168,7 @@ func (x *ConnectTask) String() string {
 func (*ConnectTask) ProtoMessage() {}
 
 func (x *ConnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[60]
+	mi := &file_raft_v1_command_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5102,7 +5181,7 @@ func (x *ConnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectTask.ProtoReflect.Descriptor instead.
 func (*ConnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{60}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ConnectTask) GetId() string {
@@ -5144,7 +5223,7 @@ type DisconnectTask struct {
 
 func (x *DisconnectTask) Reset() {
 	*x = DisconnectTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[61]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5156,7 +5235,7 @@ func (x *DisconnectTask) String() string {
 func (*DisconnectTask) ProtoMessage() {}
 
 func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[61]
+	mi := &file_raft_v1_command_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5169,7 +5248,7 @@ func (x *DisconnectTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisconnectTask.ProtoReflect.Descriptor instead.
 func (*DisconnectTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{61}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DisconnectTask) GetId() string {
@@ -5198,7 +5277,7 @@ type PutEndpoint struct {
 
 func (x *PutEndpoint) Reset() {
 	*x = PutEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[62]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5210,7 +5289,7 @@ func (x *PutEndpoint) String() string {
 func (*PutEndpoint) ProtoMessage() {}
 
 func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[62]
+	mi := &file_raft_v1_command_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5223,7 +5302,7 @@ func (x *PutEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutEndpoint.ProtoReflect.Descriptor instead.
 func (*PutEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{62}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *PutEndpoint) GetNodeId() string {
@@ -5251,7 +5330,7 @@ type DeleteEndpoint struct {
 
 func (x *DeleteEndpoint) Reset() {
 	*x = DeleteEndpoint{}
-	mi := &file_raft_v1_command_proto_msgTypes[63]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5263,7 +5342,7 @@ func (x *DeleteEndpoint) String() string {
 func (*DeleteEndpoint) ProtoMessage() {}
 
 func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[63]
+	mi := &file_raft_v1_command_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5276,7 +5355,7 @@ func (x *DeleteEndpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteEndpoint.ProtoReflect.Descriptor instead.
 func (*DeleteEndpoint) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{63}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *DeleteEndpoint) GetNodeId() string {
@@ -5313,7 +5392,7 @@ type SetDesired struct {
 
 func (x *SetDesired) Reset() {
 	*x = SetDesired{}
-	mi := &file_raft_v1_command_proto_msgTypes[64]
+	mi := &file_raft_v1_command_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5325,7 +5404,7 @@ func (x *SetDesired) String() string {
 func (*SetDesired) ProtoMessage() {}
 
 func (x *SetDesired) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[64]
+	mi := &file_raft_v1_command_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5338,7 +5417,7 @@ func (x *SetDesired) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDesired.ProtoReflect.Descriptor instead.
 func (*SetDesired) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{64}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SetDesired) GetId() string {
@@ -5395,7 +5474,7 @@ type ObserveTask struct {
 
 func (x *ObserveTask) Reset() {
 	*x = ObserveTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[65]
+	mi := &file_raft_v1_command_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5407,7 +5486,7 @@ func (x *ObserveTask) String() string {
 func (*ObserveTask) ProtoMessage() {}
 
 func (x *ObserveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[65]
+	mi := &file_raft_v1_command_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5420,7 +5499,7 @@ func (x *ObserveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObserveTask.ProtoReflect.Descriptor instead.
 func (*ObserveTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{65}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ObserveTask) GetId() string {
@@ -5447,7 +5526,7 @@ type DeleteTask struct {
 
 func (x *DeleteTask) Reset() {
 	*x = DeleteTask{}
-	mi := &file_raft_v1_command_proto_msgTypes[66]
+	mi := &file_raft_v1_command_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5459,7 +5538,7 @@ func (x *DeleteTask) String() string {
 func (*DeleteTask) ProtoMessage() {}
 
 func (x *DeleteTask) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[66]
+	mi := &file_raft_v1_command_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5472,7 +5551,7 @@ func (x *DeleteTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTask.ProtoReflect.Descriptor instead.
 func (*DeleteTask) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{66}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeleteTask) GetId() string {
@@ -5492,7 +5571,7 @@ type SetClock struct {
 
 func (x *SetClock) Reset() {
 	*x = SetClock{}
-	mi := &file_raft_v1_command_proto_msgTypes[67]
+	mi := &file_raft_v1_command_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5504,7 +5583,7 @@ func (x *SetClock) String() string {
 func (*SetClock) ProtoMessage() {}
 
 func (x *SetClock) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[67]
+	mi := &file_raft_v1_command_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5517,7 +5596,7 @@ func (x *SetClock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClock.ProtoReflect.Descriptor instead.
 func (*SetClock) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{67}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{68}
 }
 
 // CreateReceiver adds a receiver of notifications. It is rejected if the name is in use.
@@ -5531,7 +5610,7 @@ type CreateReceiver struct {
 
 func (x *CreateReceiver) Reset() {
 	*x = CreateReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[68]
+	mi := &file_raft_v1_command_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5543,7 +5622,7 @@ func (x *CreateReceiver) String() string {
 func (*CreateReceiver) ProtoMessage() {}
 
 func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[68]
+	mi := &file_raft_v1_command_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5556,7 +5635,7 @@ func (x *CreateReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReceiver.ProtoReflect.Descriptor instead.
 func (*CreateReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{68}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *CreateReceiver) GetSpec() *v12.ReceiverSpec {
@@ -5583,7 +5662,7 @@ type DeleteReceiver struct {
 
 func (x *DeleteReceiver) Reset() {
 	*x = DeleteReceiver{}
-	mi := &file_raft_v1_command_proto_msgTypes[69]
+	mi := &file_raft_v1_command_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5595,7 +5674,7 @@ func (x *DeleteReceiver) String() string {
 func (*DeleteReceiver) ProtoMessage() {}
 
 func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[69]
+	mi := &file_raft_v1_command_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5608,7 +5687,7 @@ func (x *DeleteReceiver) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteReceiver.ProtoReflect.Descriptor instead.
 func (*DeleteReceiver) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{69}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeleteReceiver) GetName() string {
@@ -5631,7 +5710,7 @@ type QueueNotifications struct {
 
 func (x *QueueNotifications) Reset() {
 	*x = QueueNotifications{}
-	mi := &file_raft_v1_command_proto_msgTypes[70]
+	mi := &file_raft_v1_command_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5643,7 +5722,7 @@ func (x *QueueNotifications) String() string {
 func (*QueueNotifications) ProtoMessage() {}
 
 func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[70]
+	mi := &file_raft_v1_command_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5656,7 +5735,7 @@ func (x *QueueNotifications) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueNotifications.ProtoReflect.Descriptor instead.
 func (*QueueNotifications) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{70}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *QueueNotifications) GetReceiver() string {
@@ -5690,7 +5769,7 @@ type RecordDelivery struct {
 
 func (x *RecordDelivery) Reset() {
 	*x = RecordDelivery{}
-	mi := &file_raft_v1_command_proto_msgTypes[71]
+	mi := &file_raft_v1_command_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5702,7 +5781,7 @@ func (x *RecordDelivery) String() string {
 func (*RecordDelivery) ProtoMessage() {}
 
 func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[71]
+	mi := &file_raft_v1_command_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5715,7 +5794,7 @@ func (x *RecordDelivery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordDelivery.ProtoReflect.Descriptor instead.
 func (*RecordDelivery) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{71}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RecordDelivery) GetReceiver() string {
@@ -5770,7 +5849,7 @@ type PutSilence struct {
 
 func (x *PutSilence) Reset() {
 	*x = PutSilence{}
-	mi := &file_raft_v1_command_proto_msgTypes[72]
+	mi := &file_raft_v1_command_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5782,7 +5861,7 @@ func (x *PutSilence) String() string {
 func (*PutSilence) ProtoMessage() {}
 
 func (x *PutSilence) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[72]
+	mi := &file_raft_v1_command_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5795,7 +5874,7 @@ func (x *PutSilence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSilence.ProtoReflect.Descriptor instead.
 func (*PutSilence) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{72}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *PutSilence) GetSilence() *v12.Silence {
@@ -5816,7 +5895,7 @@ type DeleteSilence struct {
 
 func (x *DeleteSilence) Reset() {
 	*x = DeleteSilence{}
-	mi := &file_raft_v1_command_proto_msgTypes[73]
+	mi := &file_raft_v1_command_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5828,7 +5907,7 @@ func (x *DeleteSilence) String() string {
 func (*DeleteSilence) ProtoMessage() {}
 
 func (x *DeleteSilence) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[73]
+	mi := &file_raft_v1_command_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5841,7 +5920,7 @@ func (x *DeleteSilence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSilence.ProtoReflect.Descriptor instead.
 func (*DeleteSilence) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{73}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *DeleteSilence) GetId() string {
@@ -5875,7 +5954,7 @@ type PutVolumeRestores_Item struct {
 
 func (x *PutVolumeRestores_Item) Reset() {
 	*x = PutVolumeRestores_Item{}
-	mi := &file_raft_v1_command_proto_msgTypes[75]
+	mi := &file_raft_v1_command_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5887,7 +5966,7 @@ func (x *PutVolumeRestores_Item) String() string {
 func (*PutVolumeRestores_Item) ProtoMessage() {}
 
 func (x *PutVolumeRestores_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_raft_v1_command_proto_msgTypes[75]
+	mi := &file_raft_v1_command_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5900,7 +5979,7 @@ func (x *PutVolumeRestores_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutVolumeRestores_Item.ProtoReflect.Descriptor instead.
 func (*PutVolumeRestores_Item) Descriptor() ([]byte, []int) {
-	return file_raft_v1_command_proto_rawDescGZIP(), []int{33, 0}
+	return file_raft_v1_command_proto_rawDescGZIP(), []int{34, 0}
 }
 
 func (x *PutVolumeRestores_Item) GetSpec() *v12.VolumeSpec {
@@ -5942,7 +6021,7 @@ var File_raft_v1_command_proto protoreflect.FileDescriptor
 
 const file_raft_v1_command_proto_rawDesc = "" +
 	"\n" +
-	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/finding.proto\x1a\x15cluster/v1/host.proto\x1a\x1ccluster/v1/imageupdate.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x18cluster/v1/restore.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x18cluster/v1/standby.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
+	"\x15raft/v1/command.proto\x12\araft.v1\x1a\x13call/v1/audit.proto\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/autoscale.proto\x1a\x17cluster/v1/backup.proto\x1a\x1acluster/v1/backupset.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x17cluster/v1/docker.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/finding.proto\x1a\x15cluster/v1/host.proto\x1a\x1ccluster/v1/imageupdate.proto\x1a\x14cluster/v1/job.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x18cluster/v1/restore.proto\x1a\x1ccluster/v1/restriction.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x18cluster/v1/standby.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8a\x02\n" +
 	"\aCommand\x12;\n" +
 	"\vproposed_at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\n" +
 	"proposedAt\x12)\n" +
@@ -5953,7 +6032,7 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"request_of\x18\x04 \x01(\tR\trequestOf\x12)\n" +
 	"\x06origin\x18\x05 \x01(\v2\x11.events.v1.OriginR\x06origin\x12.\n" +
 	"\x04call\x18\n" +
-	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xc3$\n" +
+	" \x01(\v2\x14.call.v1.AttributionB\x04\xe0\xf9\x18\x02R\x04call\"\xa1%\n" +
 	"\x06Change\x12?\n" +
 	"\x0ecreate_cluster\x18\x01 \x01(\v2\x16.raft.v1.CreateClusterH\x00R\rcreateCluster\x12C\n" +
 	"\x10put_cluster_spec\x18\x02 \x01(\v2\x17.raft.v1.PutClusterSpecH\x00R\x0eputClusterSpec\x12?\n" +
@@ -6032,7 +6111,8 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"putSilence\x12F\n" +
 	"\x0edelete_silence\x18\x93\x02 \x01(\v2\x16.raft.v1.DeleteSilenceB\x04\xe0\xf9\x18\x06H\x00R\rdeleteSilence\x12M\n" +
 	"\x11create_backup_key\x18\xde\x02 \x01(\v2\x18.raft.v1.CreateBackupKeyB\x04\xe0\xf9\x18\x04H\x00R\x0fcreateBackupKey\x12D\n" +
-	"\x0eput_backup_set\x18\xdf\x02 \x01(\v2\x15.raft.v1.PutBackupSetB\x04\xe0\xf9\x18\x04H\x00R\fputBackupSet\x12%\n" +
+	"\x0eput_backup_set\x18\xdf\x02 \x01(\v2\x15.raft.v1.PutBackupSetB\x04\xe0\xf9\x18\x04H\x00R\fputBackupSet\x12\\\n" +
+	"\x16put_volume_restriction\x18\xec\x04 \x01(\v2\x1d.raft.v1.PutVolumeRestrictionB\x04\xe0\xf9\x18\aH\x00R\x14putVolumeRestriction\x12%\n" +
 	"\x04note\x18( \x01(\v2\x0f.events.v1.NoteH\x00R\x04noteB\x06\n" +
 	"\x04kind\"P\n" +
 	"\x10SetPublishedHost\x12\x12\n" +
@@ -6142,18 +6222,22 @@ const file_raft_v1_command_proto_rawDesc = "" +
 	"\x04spec\x18\x01 \x01(\v2\x16.cluster.v1.VolumeSpecR\x04spec\x120\n" +
 	"\x06policy\x18\x02 \x01(\v2\x18.cluster.v1.VolumePolicyR\x06policy\x12=\n" +
 	"\vdocker_form\x18) \x01(\v2\x16.cluster.v1.DockerFormB\x04\xe0\xf9\x18\x03R\n" +
-	"dockerForm\"\xc8\x02\n" +
+	"dockerForm\"\xe8\x02\n" +
 	"\fUpdateVolume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x129\n" +
 	"\x06labels\x18\x03 \x03(\v2!.raft.v1.UpdateVolume.LabelsEntryR\x06labels\x12I\n" +
 	"\favailability\x18\x04 \x01(\x0e2%.cluster.v1.VolumePolicy.AvailabilityR\favailability\x12?\n" +
 	"\x05scope\x18\n" +
-	" \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeB\x04\xe0\xf9\x18\x05H\x00R\x05scope\x88\x01\x01\x1a9\n" +
+	" \x01(\x0e2\x1e.cluster.v1.VolumePolicy.ScopeB\x04\xe0\xf9\x18\x05H\x00R\x05scope\x88\x01\x01\x12\x1e\n" +
+	"\arelease\x18F \x01(\bB\x04\xe0\xf9\x18\aR\arelease\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\b\n" +
-	"\x06_scope\"\xed\x01\n" +
+	"\x06_scope\"{\n" +
+	"\x14PutVolumeRestriction\x12E\n" +
+	"\vrestriction\x18\x01 \x01(\v2\x1d.cluster.v1.VolumeRestrictionB\x04\xe0\xf9\x18\aR\vrestriction\x12\x1c\n" +
+	"\x06remove\x18\x02 \x01(\bB\x04\xe0\xf9\x18\aR\x06remove\"\xed\x01\n" +
 	"\x0fSetVolumeStatus\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\aversion\x18\x02 \x01(\x04H\x01R\aversion\x88\x01\x01\x125\n" +
@@ -6416,7 +6500,7 @@ func file_raft_v1_command_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 81)
+	file_raft_v1_command_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 	file_raft_v1_command_proto_goTypes  = []any{
 		(*Command)(nil),                  // 0: raft.v1.Command
 		(*Change)(nil),                   // 1: raft.v1.Change
@@ -6448,131 +6532,133 @@ var (
 		(*CancelVolumeOrders)(nil),       // 27: raft.v1.CancelVolumeOrders
 		(*CreateVolume)(nil),             // 28: raft.v1.CreateVolume
 		(*UpdateVolume)(nil),             // 29: raft.v1.UpdateVolume
-		(*SetVolumeStatus)(nil),          // 30: raft.v1.SetVolumeStatus
-		(*StartVolumeMove)(nil),          // 31: raft.v1.StartVolumeMove
-		(*AdvanceVolumeMove)(nil),        // 32: raft.v1.AdvanceVolumeMove
-		(*PutVolumeRestores)(nil),        // 33: raft.v1.PutVolumeRestores
-		(*SetDataRestore)(nil),           // 34: raft.v1.SetDataRestore
-		(*ChooseVolumeCopy)(nil),         // 35: raft.v1.ChooseVolumeCopy
-		(*RemoveVolumeCopy)(nil),         // 36: raft.v1.RemoveVolumeCopy
-		(*RemoveVolume)(nil),             // 37: raft.v1.RemoveVolume
-		(*PutNode)(nil),                  // 38: raft.v1.PutNode
-		(*ObserveNode)(nil),              // 39: raft.v1.ObserveNode
-		(*NodeAddresses)(nil),            // 40: raft.v1.NodeAddresses
-		(*NodeImages)(nil),               // 41: raft.v1.NodeImages
-		(*NodeVolumes)(nil),              // 42: raft.v1.NodeVolumes
-		(*DeleteNode)(nil),               // 43: raft.v1.DeleteNode
-		(*PutService)(nil),               // 44: raft.v1.PutService
-		(*ClearPrerequisites)(nil),       // 45: raft.v1.ClearPrerequisites
-		(*FollowedFailure)(nil),          // 46: raft.v1.FollowedFailure
-		(*SetImageChecks)(nil),           // 47: raft.v1.SetImageChecks
-		(*DeleteService)(nil),            // 48: raft.v1.DeleteService
-		(*PauseService)(nil),             // 49: raft.v1.PauseService
-		(*AutoscaleService)(nil),         // 50: raft.v1.AutoscaleService
-		(*SetJobStatus)(nil),             // 51: raft.v1.SetJobStatus
-		(*SetUpdateStatus)(nil),          // 52: raft.v1.SetUpdateStatus
-		(*SetRebalanceStatus)(nil),       // 53: raft.v1.SetRebalanceStatus
-		(*ChangeStack)(nil),              // 54: raft.v1.ChangeStack
-		(*WriteVolatile)(nil),            // 55: raft.v1.WriteVolatile
-		(*PutBalancer)(nil),              // 56: raft.v1.PutBalancer
-		(*SweepStack)(nil),               // 57: raft.v1.SweepStack
-		(*CreateTask)(nil),               // 58: raft.v1.CreateTask
-		(*AssignTask)(nil),               // 59: raft.v1.AssignTask
-		(*ConnectTask)(nil),              // 60: raft.v1.ConnectTask
-		(*DisconnectTask)(nil),           // 61: raft.v1.DisconnectTask
-		(*PutEndpoint)(nil),              // 62: raft.v1.PutEndpoint
-		(*DeleteEndpoint)(nil),           // 63: raft.v1.DeleteEndpoint
-		(*SetDesired)(nil),               // 64: raft.v1.SetDesired
-		(*ObserveTask)(nil),              // 65: raft.v1.ObserveTask
-		(*DeleteTask)(nil),               // 66: raft.v1.DeleteTask
-		(*SetClock)(nil),                 // 67: raft.v1.SetClock
-		(*CreateReceiver)(nil),           // 68: raft.v1.CreateReceiver
-		(*DeleteReceiver)(nil),           // 69: raft.v1.DeleteReceiver
-		(*QueueNotifications)(nil),       // 70: raft.v1.QueueNotifications
-		(*RecordDelivery)(nil),           // 71: raft.v1.RecordDelivery
-		(*PutSilence)(nil),               // 72: raft.v1.PutSilence
-		(*DeleteSilence)(nil),            // 73: raft.v1.DeleteSilence
-		nil,                              // 74: raft.v1.UpdateVolume.LabelsEntry
-		(*PutVolumeRestores_Item)(nil),   // 75: raft.v1.PutVolumeRestores.Item
-		nil,                              // 76: raft.v1.ChangeStack.PoliciesEntry
-		nil,                              // 77: raft.v1.ChangeStack.PausedEntry
-		nil,                              // 78: raft.v1.ChangeStack.SuccessorsEntry
-		nil,                              // 79: raft.v1.ChangeStack.TaskMetadataEntry
-		nil,                              // 80: raft.v1.ChangeStack.PrerequisitesEntry
-		(*timestamppb.Timestamp)(nil),    // 81: google.protobuf.Timestamp
-		(*v1.Origin)(nil),                // 82: events.v1.Origin
-		(*v11.Attribution)(nil),          // 83: call.v1.Attribution
-		(*v1.Note)(nil),                  // 84: events.v1.Note
-		(*v12.ClusterSpec)(nil),          // 85: cluster.v1.ClusterSpec
-		(*v12.AddrPool)(nil),             // 86: cluster.v1.AddrPool
-		(*v12.TokenKeys)(nil),            // 87: cluster.v1.TokenKeys
-		v12.NodeRole(0),                  // 88: cluster.v1.NodeRole
-		(*v12.JoinToken)(nil),            // 89: cluster.v1.JoinToken
-		(*v12.RootRotation)(nil),         // 90: cluster.v1.RootRotation
-		(*v12.NetworkSpec)(nil),          // 91: cluster.v1.NetworkSpec
-		(*v12.DockerForm)(nil),           // 92: cluster.v1.DockerForm
-		(*v12.FileSpec)(nil),             // 93: cluster.v1.FileSpec
-		(*v12.User)(nil),                 // 94: cluster.v1.User
-		(*v12.BackupSpec)(nil),           // 95: cluster.v1.BackupSpec
-		(*v12.RetentionRecord)(nil),      // 96: cluster.v1.RetentionRecord
-		(*v12.BackupAttempt)(nil),        // 97: cluster.v1.BackupAttempt
-		(*v12.BackupSurvey)(nil),         // 98: cluster.v1.BackupSurvey
-		(*v12.BackupSet)(nil),            // 99: cluster.v1.BackupSet
-		(*v12.RouteKeys)(nil),            // 100: cluster.v1.RouteKeys
-		(*v12.Certificate)(nil),          // 101: cluster.v1.Certificate
-		(*v12.CertificateOrder)(nil),     // 102: cluster.v1.CertificateOrder
-		(*v12.ChallengeRecord)(nil),      // 103: cluster.v1.ChallengeRecord
-		(*v12.Recovery)(nil),             // 104: cluster.v1.Recovery
-		(*v12.VolumeSpec)(nil),           // 105: cluster.v1.VolumeSpec
-		(*v12.VolumePolicy)(nil),         // 106: cluster.v1.VolumePolicy
-		v12.VolumePolicy_Availability(0), // 107: cluster.v1.VolumePolicy.Availability
-		v12.VolumePolicy_Scope(0),        // 108: cluster.v1.VolumePolicy.Scope
-		(*v12.VolumeStandby)(nil),        // 109: cluster.v1.VolumeStandby
-		(*v12.VolumeMove)(nil),           // 110: cluster.v1.VolumeMove
-		v12.VolumeMove_Phase(0),          // 111: cluster.v1.VolumeMove.Phase
-		(*v12.DataRestore)(nil),          // 112: cluster.v1.DataRestore
-		(*v12.NodeSpec)(nil),             // 113: cluster.v1.NodeSpec
-		(*v12.NodeDescription)(nil),      // 114: cluster.v1.NodeDescription
-		(*v12.NodeStatus)(nil),           // 115: cluster.v1.NodeStatus
-		(*v12.NodeImage)(nil),            // 116: cluster.v1.NodeImage
-		(*v12.NodeVolume)(nil),           // 117: cluster.v1.NodeVolume
-		(*v12.ServiceSpec)(nil),          // 118: cluster.v1.ServiceSpec
-		(*v12.Port)(nil),                 // 119: cluster.v1.Port
-		(*v12.ResolvedImage)(nil),        // 120: cluster.v1.ResolvedImage
-		(*v12.ResolvedFile)(nil),         // 121: cluster.v1.ResolvedFile
-		(*v12.ImageCheck)(nil),           // 122: cluster.v1.ImageCheck
-		(*v12.AutoscalePolicy)(nil),      // 123: cluster.v1.AutoscalePolicy
-		(*v12.JobStatus)(nil),            // 124: cluster.v1.JobStatus
-		(*v12.UpdateStatus)(nil),         // 125: cluster.v1.UpdateStatus
-		(*v12.RebalanceStatus)(nil),      // 126: cluster.v1.RebalanceStatus
-		(*v12.StackRevision)(nil),        // 127: cluster.v1.StackRevision
-		(*v12.ObjectRef)(nil),            // 128: cluster.v1.ObjectRef
-		(*v12.Document)(nil),             // 129: cluster.v1.Document
-		(*durationpb.Duration)(nil),      // 130: google.protobuf.Duration
-		(*v12.StackSource)(nil),          // 131: cluster.v1.StackSource
-		(*v12.StackInputs)(nil),          // 132: cluster.v1.StackInputs
-		(*v12.BalancerSpec)(nil),         // 133: cluster.v1.BalancerSpec
-		(*v12.Task)(nil),                 // 134: cluster.v1.Task
-		(*v12.Attachment)(nil),           // 135: cluster.v1.Attachment
-		(*v12.GenericResource)(nil),      // 136: cluster.v1.GenericResource
-		(*v12.NodeEndpoint)(nil),         // 137: cluster.v1.NodeEndpoint
-		v12.TaskState(0),                 // 138: cluster.v1.TaskState
-		(*v12.TaskStatus)(nil),           // 139: cluster.v1.TaskStatus
-		(*v12.ReceiverSpec)(nil),         // 140: cluster.v1.ReceiverSpec
-		(*v12.Notification)(nil),         // 141: cluster.v1.Notification
-		(*v12.Silence)(nil),              // 142: cluster.v1.Silence
-		(*v12.VolumeRestore)(nil),        // 143: cluster.v1.VolumeRestore
-		(*v12.ForeignRepository)(nil),    // 144: cluster.v1.ForeignRepository
-		(*v12.TaskMetadata)(nil),         // 145: cluster.v1.TaskMetadata
-		(*v12.Prerequisites)(nil),        // 146: cluster.v1.Prerequisites
+		(*PutVolumeRestriction)(nil),     // 30: raft.v1.PutVolumeRestriction
+		(*SetVolumeStatus)(nil),          // 31: raft.v1.SetVolumeStatus
+		(*StartVolumeMove)(nil),          // 32: raft.v1.StartVolumeMove
+		(*AdvanceVolumeMove)(nil),        // 33: raft.v1.AdvanceVolumeMove
+		(*PutVolumeRestores)(nil),        // 34: raft.v1.PutVolumeRestores
+		(*SetDataRestore)(nil),           // 35: raft.v1.SetDataRestore
+		(*ChooseVolumeCopy)(nil),         // 36: raft.v1.ChooseVolumeCopy
+		(*RemoveVolumeCopy)(nil),         // 37: raft.v1.RemoveVolumeCopy
+		(*RemoveVolume)(nil),             // 38: raft.v1.RemoveVolume
+		(*PutNode)(nil),                  // 39: raft.v1.PutNode
+		(*ObserveNode)(nil),              // 40: raft.v1.ObserveNode
+		(*NodeAddresses)(nil),            // 41: raft.v1.NodeAddresses
+		(*NodeImages)(nil),               // 42: raft.v1.NodeImages
+		(*NodeVolumes)(nil),              // 43: raft.v1.NodeVolumes
+		(*DeleteNode)(nil),               // 44: raft.v1.DeleteNode
+		(*PutService)(nil),               // 45: raft.v1.PutService
+		(*ClearPrerequisites)(nil),       // 46: raft.v1.ClearPrerequisites
+		(*FollowedFailure)(nil),          // 47: raft.v1.FollowedFailure
+		(*SetImageChecks)(nil),           // 48: raft.v1.SetImageChecks
+		(*DeleteService)(nil),            // 49: raft.v1.DeleteService
+		(*PauseService)(nil),             // 50: raft.v1.PauseService
+		(*AutoscaleService)(nil),         // 51: raft.v1.AutoscaleService
+		(*SetJobStatus)(nil),             // 52: raft.v1.SetJobStatus
+		(*SetUpdateStatus)(nil),          // 53: raft.v1.SetUpdateStatus
+		(*SetRebalanceStatus)(nil),       // 54: raft.v1.SetRebalanceStatus
+		(*ChangeStack)(nil),              // 55: raft.v1.ChangeStack
+		(*WriteVolatile)(nil),            // 56: raft.v1.WriteVolatile
+		(*PutBalancer)(nil),              // 57: raft.v1.PutBalancer
+		(*SweepStack)(nil),               // 58: raft.v1.SweepStack
+		(*CreateTask)(nil),               // 59: raft.v1.CreateTask
+		(*AssignTask)(nil),               // 60: raft.v1.AssignTask
+		(*ConnectTask)(nil),              // 61: raft.v1.ConnectTask
+		(*DisconnectTask)(nil),           // 62: raft.v1.DisconnectTask
+		(*PutEndpoint)(nil),              // 63: raft.v1.PutEndpoint
+		(*DeleteEndpoint)(nil),           // 64: raft.v1.DeleteEndpoint
+		(*SetDesired)(nil),               // 65: raft.v1.SetDesired
+		(*ObserveTask)(nil),              // 66: raft.v1.ObserveTask
+		(*DeleteTask)(nil),               // 67: raft.v1.DeleteTask
+		(*SetClock)(nil),                 // 68: raft.v1.SetClock
+		(*CreateReceiver)(nil),           // 69: raft.v1.CreateReceiver
+		(*DeleteReceiver)(nil),           // 70: raft.v1.DeleteReceiver
+		(*QueueNotifications)(nil),       // 71: raft.v1.QueueNotifications
+		(*RecordDelivery)(nil),           // 72: raft.v1.RecordDelivery
+		(*PutSilence)(nil),               // 73: raft.v1.PutSilence
+		(*DeleteSilence)(nil),            // 74: raft.v1.DeleteSilence
+		nil,                              // 75: raft.v1.UpdateVolume.LabelsEntry
+		(*PutVolumeRestores_Item)(nil),   // 76: raft.v1.PutVolumeRestores.Item
+		nil,                              // 77: raft.v1.ChangeStack.PoliciesEntry
+		nil,                              // 78: raft.v1.ChangeStack.PausedEntry
+		nil,                              // 79: raft.v1.ChangeStack.SuccessorsEntry
+		nil,                              // 80: raft.v1.ChangeStack.TaskMetadataEntry
+		nil,                              // 81: raft.v1.ChangeStack.PrerequisitesEntry
+		(*timestamppb.Timestamp)(nil),    // 82: google.protobuf.Timestamp
+		(*v1.Origin)(nil),                // 83: events.v1.Origin
+		(*v11.Attribution)(nil),          // 84: call.v1.Attribution
+		(*v1.Note)(nil),                  // 85: events.v1.Note
+		(*v12.ClusterSpec)(nil),          // 86: cluster.v1.ClusterSpec
+		(*v12.AddrPool)(nil),             // 87: cluster.v1.AddrPool
+		(*v12.TokenKeys)(nil),            // 88: cluster.v1.TokenKeys
+		v12.NodeRole(0),                  // 89: cluster.v1.NodeRole
+		(*v12.JoinToken)(nil),            // 90: cluster.v1.JoinToken
+		(*v12.RootRotation)(nil),         // 91: cluster.v1.RootRotation
+		(*v12.NetworkSpec)(nil),          // 92: cluster.v1.NetworkSpec
+		(*v12.DockerForm)(nil),           // 93: cluster.v1.DockerForm
+		(*v12.FileSpec)(nil),             // 94: cluster.v1.FileSpec
+		(*v12.User)(nil),                 // 95: cluster.v1.User
+		(*v12.BackupSpec)(nil),           // 96: cluster.v1.BackupSpec
+		(*v12.RetentionRecord)(nil),      // 97: cluster.v1.RetentionRecord
+		(*v12.BackupAttempt)(nil),        // 98: cluster.v1.BackupAttempt
+		(*v12.BackupSurvey)(nil),         // 99: cluster.v1.BackupSurvey
+		(*v12.BackupSet)(nil),            // 100: cluster.v1.BackupSet
+		(*v12.RouteKeys)(nil),            // 101: cluster.v1.RouteKeys
+		(*v12.Certificate)(nil),          // 102: cluster.v1.Certificate
+		(*v12.CertificateOrder)(nil),     // 103: cluster.v1.CertificateOrder
+		(*v12.ChallengeRecord)(nil),      // 104: cluster.v1.ChallengeRecord
+		(*v12.Recovery)(nil),             // 105: cluster.v1.Recovery
+		(*v12.VolumeSpec)(nil),           // 106: cluster.v1.VolumeSpec
+		(*v12.VolumePolicy)(nil),         // 107: cluster.v1.VolumePolicy
+		v12.VolumePolicy_Availability(0), // 108: cluster.v1.VolumePolicy.Availability
+		v12.VolumePolicy_Scope(0),        // 109: cluster.v1.VolumePolicy.Scope
+		(*v12.VolumeRestriction)(nil),    // 110: cluster.v1.VolumeRestriction
+		(*v12.VolumeStandby)(nil),        // 111: cluster.v1.VolumeStandby
+		(*v12.VolumeMove)(nil),           // 112: cluster.v1.VolumeMove
+		v12.VolumeMove_Phase(0),          // 113: cluster.v1.VolumeMove.Phase
+		(*v12.DataRestore)(nil),          // 114: cluster.v1.DataRestore
+		(*v12.NodeSpec)(nil),             // 115: cluster.v1.NodeSpec
+		(*v12.NodeDescription)(nil),      // 116: cluster.v1.NodeDescription
+		(*v12.NodeStatus)(nil),           // 117: cluster.v1.NodeStatus
+		(*v12.NodeImage)(nil),            // 118: cluster.v1.NodeImage
+		(*v12.NodeVolume)(nil),           // 119: cluster.v1.NodeVolume
+		(*v12.ServiceSpec)(nil),          // 120: cluster.v1.ServiceSpec
+		(*v12.Port)(nil),                 // 121: cluster.v1.Port
+		(*v12.ResolvedImage)(nil),        // 122: cluster.v1.ResolvedImage
+		(*v12.ResolvedFile)(nil),         // 123: cluster.v1.ResolvedFile
+		(*v12.ImageCheck)(nil),           // 124: cluster.v1.ImageCheck
+		(*v12.AutoscalePolicy)(nil),      // 125: cluster.v1.AutoscalePolicy
+		(*v12.JobStatus)(nil),            // 126: cluster.v1.JobStatus
+		(*v12.UpdateStatus)(nil),         // 127: cluster.v1.UpdateStatus
+		(*v12.RebalanceStatus)(nil),      // 128: cluster.v1.RebalanceStatus
+		(*v12.StackRevision)(nil),        // 129: cluster.v1.StackRevision
+		(*v12.ObjectRef)(nil),            // 130: cluster.v1.ObjectRef
+		(*v12.Document)(nil),             // 131: cluster.v1.Document
+		(*durationpb.Duration)(nil),      // 132: google.protobuf.Duration
+		(*v12.StackSource)(nil),          // 133: cluster.v1.StackSource
+		(*v12.StackInputs)(nil),          // 134: cluster.v1.StackInputs
+		(*v12.BalancerSpec)(nil),         // 135: cluster.v1.BalancerSpec
+		(*v12.Task)(nil),                 // 136: cluster.v1.Task
+		(*v12.Attachment)(nil),           // 137: cluster.v1.Attachment
+		(*v12.GenericResource)(nil),      // 138: cluster.v1.GenericResource
+		(*v12.NodeEndpoint)(nil),         // 139: cluster.v1.NodeEndpoint
+		v12.TaskState(0),                 // 140: cluster.v1.TaskState
+		(*v12.TaskStatus)(nil),           // 141: cluster.v1.TaskStatus
+		(*v12.ReceiverSpec)(nil),         // 142: cluster.v1.ReceiverSpec
+		(*v12.Notification)(nil),         // 143: cluster.v1.Notification
+		(*v12.Silence)(nil),              // 144: cluster.v1.Silence
+		(*v12.VolumeRestore)(nil),        // 145: cluster.v1.VolumeRestore
+		(*v12.ForeignRepository)(nil),    // 146: cluster.v1.ForeignRepository
+		(*v12.TaskMetadata)(nil),         // 147: cluster.v1.TaskMetadata
+		(*v12.Prerequisites)(nil),        // 148: cluster.v1.Prerequisites
 	}
 )
 
 var file_raft_v1_command_proto_depIdxs = []int32{
-	81,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
+	82,  // 0: raft.v1.Command.proposed_at:type_name -> google.protobuf.Timestamp
 	1,   // 1: raft.v1.Command.changes:type_name -> raft.v1.Change
-	82,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
-	83,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
+	83,  // 2: raft.v1.Command.origin:type_name -> events.v1.Origin
+	84,  // 3: raft.v1.Command.call:type_name -> call.v1.Attribution
 	3,   // 4: raft.v1.Change.create_cluster:type_name -> raft.v1.CreateCluster
 	5,   // 5: raft.v1.Change.put_cluster_spec:type_name -> raft.v1.PutClusterSpec
 	4,   // 6: raft.v1.Change.raise_format:type_name -> raft.v1.RaiseFormat
@@ -6584,168 +6670,170 @@ var file_raft_v1_command_proto_depIdxs = []int32{
 	6,   // 12: raft.v1.Change.put_token_keys:type_name -> raft.v1.PutTokenKeys
 	12,  // 13: raft.v1.Change.start_root_rotation:type_name -> raft.v1.StartRootRotation
 	13,  // 14: raft.v1.Change.finish_root_rotation:type_name -> raft.v1.FinishRootRotation
-	38,  // 15: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
-	39,  // 16: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
-	43,  // 17: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
-	44,  // 18: raft.v1.Change.put_service:type_name -> raft.v1.PutService
-	48,  // 19: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
-	52,  // 20: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
-	53,  // 21: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
-	51,  // 22: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
-	49,  // 23: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
-	50,  // 24: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
-	45,  // 25: raft.v1.Change.clear_prerequisites:type_name -> raft.v1.ClearPrerequisites
-	58,  // 26: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
-	59,  // 27: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
-	64,  // 28: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
-	65,  // 29: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
-	66,  // 30: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
+	39,  // 15: raft.v1.Change.put_node:type_name -> raft.v1.PutNode
+	40,  // 16: raft.v1.Change.observe_node:type_name -> raft.v1.ObserveNode
+	44,  // 17: raft.v1.Change.delete_node:type_name -> raft.v1.DeleteNode
+	45,  // 18: raft.v1.Change.put_service:type_name -> raft.v1.PutService
+	49,  // 19: raft.v1.Change.delete_service:type_name -> raft.v1.DeleteService
+	53,  // 20: raft.v1.Change.set_update_status:type_name -> raft.v1.SetUpdateStatus
+	54,  // 21: raft.v1.Change.set_rebalance_status:type_name -> raft.v1.SetRebalanceStatus
+	52,  // 22: raft.v1.Change.set_job_status:type_name -> raft.v1.SetJobStatus
+	50,  // 23: raft.v1.Change.pause_service:type_name -> raft.v1.PauseService
+	51,  // 24: raft.v1.Change.autoscale_service:type_name -> raft.v1.AutoscaleService
+	46,  // 25: raft.v1.Change.clear_prerequisites:type_name -> raft.v1.ClearPrerequisites
+	59,  // 26: raft.v1.Change.create_task:type_name -> raft.v1.CreateTask
+	60,  // 27: raft.v1.Change.assign_task:type_name -> raft.v1.AssignTask
+	65,  // 28: raft.v1.Change.set_desired:type_name -> raft.v1.SetDesired
+	66,  // 29: raft.v1.Change.observe_task:type_name -> raft.v1.ObserveTask
+	67,  // 30: raft.v1.Change.delete_task:type_name -> raft.v1.DeleteTask
 	14,  // 31: raft.v1.Change.create_network:type_name -> raft.v1.CreateNetwork
-	67,  // 32: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
+	68,  // 32: raft.v1.Change.set_clock:type_name -> raft.v1.SetClock
 	15,  // 33: raft.v1.Change.delete_network:type_name -> raft.v1.DeleteNetwork
 	16,  // 34: raft.v1.Change.put_file:type_name -> raft.v1.PutFile
 	17,  // 35: raft.v1.Change.delete_file:type_name -> raft.v1.DeleteFile
 	18,  // 36: raft.v1.Change.put_user:type_name -> raft.v1.PutUser
 	19,  // 37: raft.v1.Change.delete_user:type_name -> raft.v1.DeleteUser
-	60,  // 38: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
-	61,  // 39: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
+	61,  // 38: raft.v1.Change.connect_task:type_name -> raft.v1.ConnectTask
+	62,  // 39: raft.v1.Change.disconnect_task:type_name -> raft.v1.DisconnectTask
 	20,  // 40: raft.v1.Change.put_backup_spec:type_name -> raft.v1.PutBackupSpec
 	21,  // 41: raft.v1.Change.record_backup:type_name -> raft.v1.RecordBackup
 	26,  // 42: raft.v1.Change.set_recovery:type_name -> raft.v1.SetRecovery
 	27,  // 43: raft.v1.Change.cancel_volume_orders:type_name -> raft.v1.CancelVolumeOrders
 	28,  // 44: raft.v1.Change.create_volume:type_name -> raft.v1.CreateVolume
-	37,  // 45: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
+	38,  // 45: raft.v1.Change.remove_volume:type_name -> raft.v1.RemoveVolume
 	29,  // 46: raft.v1.Change.update_volume:type_name -> raft.v1.UpdateVolume
-	31,  // 47: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
-	32,  // 48: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
-	35,  // 49: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
-	30,  // 50: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
-	33,  // 51: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
-	34,  // 52: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
-	36,  // 53: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
-	62,  // 54: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
-	63,  // 55: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
+	32,  // 47: raft.v1.Change.start_volume_move:type_name -> raft.v1.StartVolumeMove
+	33,  // 48: raft.v1.Change.advance_volume_move:type_name -> raft.v1.AdvanceVolumeMove
+	36,  // 49: raft.v1.Change.choose_volume_copy:type_name -> raft.v1.ChooseVolumeCopy
+	31,  // 50: raft.v1.Change.set_volume_status:type_name -> raft.v1.SetVolumeStatus
+	34,  // 51: raft.v1.Change.put_volume_restores:type_name -> raft.v1.PutVolumeRestores
+	35,  // 52: raft.v1.Change.set_data_restore:type_name -> raft.v1.SetDataRestore
+	37,  // 53: raft.v1.Change.remove_volume_copy:type_name -> raft.v1.RemoveVolumeCopy
+	63,  // 54: raft.v1.Change.put_endpoint:type_name -> raft.v1.PutEndpoint
+	64,  // 55: raft.v1.Change.delete_endpoint:type_name -> raft.v1.DeleteEndpoint
 	24,  // 56: raft.v1.Change.create_route_keys:type_name -> raft.v1.CreateRouteKeys
 	25,  // 57: raft.v1.Change.set_certificate:type_name -> raft.v1.SetCertificate
 	2,   // 58: raft.v1.Change.set_published_host:type_name -> raft.v1.SetPublishedHost
-	47,  // 59: raft.v1.Change.set_image_checks:type_name -> raft.v1.SetImageChecks
-	54,  // 60: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
-	57,  // 61: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
-	55,  // 62: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
-	68,  // 63: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
-	69,  // 64: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
-	70,  // 65: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
-	71,  // 66: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
-	72,  // 67: raft.v1.Change.put_silence:type_name -> raft.v1.PutSilence
-	73,  // 68: raft.v1.Change.delete_silence:type_name -> raft.v1.DeleteSilence
+	48,  // 59: raft.v1.Change.set_image_checks:type_name -> raft.v1.SetImageChecks
+	55,  // 60: raft.v1.Change.change_stack:type_name -> raft.v1.ChangeStack
+	58,  // 61: raft.v1.Change.sweep_stack:type_name -> raft.v1.SweepStack
+	56,  // 62: raft.v1.Change.write_volatile:type_name -> raft.v1.WriteVolatile
+	69,  // 63: raft.v1.Change.create_receiver:type_name -> raft.v1.CreateReceiver
+	70,  // 64: raft.v1.Change.delete_receiver:type_name -> raft.v1.DeleteReceiver
+	71,  // 65: raft.v1.Change.queue_notifications:type_name -> raft.v1.QueueNotifications
+	72,  // 66: raft.v1.Change.record_delivery:type_name -> raft.v1.RecordDelivery
+	73,  // 67: raft.v1.Change.put_silence:type_name -> raft.v1.PutSilence
+	74,  // 68: raft.v1.Change.delete_silence:type_name -> raft.v1.DeleteSilence
 	22,  // 69: raft.v1.Change.create_backup_key:type_name -> raft.v1.CreateBackupKey
 	23,  // 70: raft.v1.Change.put_backup_set:type_name -> raft.v1.PutBackupSet
-	84,  // 71: raft.v1.Change.note:type_name -> events.v1.Note
-	85,  // 72: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
-	86,  // 73: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
-	85,  // 74: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
-	87,  // 75: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
-	88,  // 76: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
-	89,  // 77: raft.v1.CreateJoinToken.token:type_name -> cluster.v1.JoinToken
-	85,  // 78: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
-	90,  // 79: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
-	91,  // 80: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
-	92,  // 81: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
-	93,  // 82: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
-	94,  // 83: raft.v1.PutUser.user:type_name -> cluster.v1.User
-	95,  // 84: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
-	96,  // 85: raft.v1.PutBackupSpec.retention:type_name -> cluster.v1.RetentionRecord
-	97,  // 86: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
-	98,  // 87: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
-	99,  // 88: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
-	100, // 89: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
-	101, // 90: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
-	102, // 91: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
-	101, // 92: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
-	103, // 93: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
-	104, // 94: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
-	105, // 95: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
-	106, // 96: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
-	92,  // 97: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
-	74,  // 98: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
-	107, // 99: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
-	108, // 100: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
-	109, // 101: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
-	110, // 102: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
-	111, // 103: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
-	111, // 104: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
-	75,  // 105: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
-	112, // 106: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
-	113, // 107: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
-	88,  // 108: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
-	114, // 109: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
-	115, // 110: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
-	41,  // 111: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
-	40,  // 112: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
-	42,  // 113: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
-	116, // 114: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
-	117, // 115: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
-	81,  // 116: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
-	118, // 117: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
-	119, // 118: raft.v1.PutService.ports:type_name -> cluster.v1.Port
-	120, // 119: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
-	121, // 120: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
-	92,  // 121: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
-	120, // 122: raft.v1.PutService.replaced_images:type_name -> cluster.v1.ResolvedImage
-	46,  // 123: raft.v1.PutService.follows:type_name -> raft.v1.FollowedFailure
-	122, // 124: raft.v1.SetImageChecks.checks:type_name -> cluster.v1.ImageCheck
-	123, // 125: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
-	124, // 126: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
-	125, // 127: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
-	118, // 128: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
-	120, // 129: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
-	121, // 130: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
-	126, // 131: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
-	127, // 132: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
-	128, // 133: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
-	14,  // 134: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
-	16,  // 135: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
-	28,  // 136: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
-	29,  // 137: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
-	44,  // 138: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
-	76,  // 139: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
-	129, // 140: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
-	56,  // 141: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
-	77,  // 142: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
-	78,  // 143: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
-	79,  // 144: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
-	130, // 145: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
-	131, // 146: raft.v1.ChangeStack.source:type_name -> cluster.v1.StackSource
-	132, // 147: raft.v1.ChangeStack.inputs:type_name -> cluster.v1.StackInputs
-	80,  // 148: raft.v1.ChangeStack.prerequisites:type_name -> raft.v1.ChangeStack.PrerequisitesEntry
-	129, // 149: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
-	133, // 150: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
-	134, // 151: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
-	135, // 152: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
-	136, // 153: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
-	137, // 154: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
-	138, // 155: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
-	130, // 156: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
-	139, // 157: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
-	140, // 158: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
-	141, // 159: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
-	130, // 160: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
-	142, // 161: raft.v1.PutSilence.silence:type_name -> cluster.v1.Silence
-	81,  // 162: raft.v1.DeleteSilence.created_at:type_name -> google.protobuf.Timestamp
-	105, // 163: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
-	143, // 164: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
-	143, // 165: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
-	106, // 166: raft.v1.PutVolumeRestores.Item.policy:type_name -> cluster.v1.VolumePolicy
-	144, // 167: raft.v1.PutVolumeRestores.Item.foreign:type_name -> cluster.v1.ForeignRepository
-	123, // 168: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
-	28,  // 169: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
-	145, // 170: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
-	146, // 171: raft.v1.ChangeStack.PrerequisitesEntry.value:type_name -> cluster.v1.Prerequisites
-	172, // [172:172] is the sub-list for method output_type
-	172, // [172:172] is the sub-list for method input_type
-	172, // [172:172] is the sub-list for extension type_name
-	172, // [172:172] is the sub-list for extension extendee
-	0,   // [0:172] is the sub-list for field type_name
+	30,  // 71: raft.v1.Change.put_volume_restriction:type_name -> raft.v1.PutVolumeRestriction
+	85,  // 72: raft.v1.Change.note:type_name -> events.v1.Note
+	86,  // 73: raft.v1.CreateCluster.spec:type_name -> cluster.v1.ClusterSpec
+	87,  // 74: raft.v1.CreateCluster.addr_pools:type_name -> cluster.v1.AddrPool
+	86,  // 75: raft.v1.PutClusterSpec.spec:type_name -> cluster.v1.ClusterSpec
+	88,  // 76: raft.v1.PutTokenKeys.keys:type_name -> cluster.v1.TokenKeys
+	89,  // 77: raft.v1.RotateJoinSecret.role:type_name -> cluster.v1.NodeRole
+	90,  // 78: raft.v1.CreateJoinToken.token:type_name -> cluster.v1.JoinToken
+	86,  // 79: raft.v1.StartRootRotation.spec:type_name -> cluster.v1.ClusterSpec
+	91,  // 80: raft.v1.StartRootRotation.rotation:type_name -> cluster.v1.RootRotation
+	92,  // 81: raft.v1.CreateNetwork.spec:type_name -> cluster.v1.NetworkSpec
+	93,  // 82: raft.v1.CreateNetwork.docker_form:type_name -> cluster.v1.DockerForm
+	94,  // 83: raft.v1.PutFile.spec:type_name -> cluster.v1.FileSpec
+	95,  // 84: raft.v1.PutUser.user:type_name -> cluster.v1.User
+	96,  // 85: raft.v1.PutBackupSpec.spec:type_name -> cluster.v1.BackupSpec
+	97,  // 86: raft.v1.PutBackupSpec.retention:type_name -> cluster.v1.RetentionRecord
+	98,  // 87: raft.v1.RecordBackup.attempt:type_name -> cluster.v1.BackupAttempt
+	99,  // 88: raft.v1.RecordBackup.survey:type_name -> cluster.v1.BackupSurvey
+	100, // 89: raft.v1.PutBackupSet.set:type_name -> cluster.v1.BackupSet
+	101, // 90: raft.v1.CreateRouteKeys.keys:type_name -> cluster.v1.RouteKeys
+	102, // 91: raft.v1.SetCertificate.certificate:type_name -> cluster.v1.Certificate
+	103, // 92: raft.v1.SetCertificate.order:type_name -> cluster.v1.CertificateOrder
+	102, // 93: raft.v1.SetCertificate.spares:type_name -> cluster.v1.Certificate
+	104, // 94: raft.v1.SetCertificate.record:type_name -> cluster.v1.ChallengeRecord
+	105, // 95: raft.v1.SetRecovery.recovery:type_name -> cluster.v1.Recovery
+	106, // 96: raft.v1.CreateVolume.spec:type_name -> cluster.v1.VolumeSpec
+	107, // 97: raft.v1.CreateVolume.policy:type_name -> cluster.v1.VolumePolicy
+	93,  // 98: raft.v1.CreateVolume.docker_form:type_name -> cluster.v1.DockerForm
+	75,  // 99: raft.v1.UpdateVolume.labels:type_name -> raft.v1.UpdateVolume.LabelsEntry
+	108, // 100: raft.v1.UpdateVolume.availability:type_name -> cluster.v1.VolumePolicy.Availability
+	109, // 101: raft.v1.UpdateVolume.scope:type_name -> cluster.v1.VolumePolicy.Scope
+	110, // 102: raft.v1.PutVolumeRestriction.restriction:type_name -> cluster.v1.VolumeRestriction
+	111, // 103: raft.v1.SetVolumeStatus.standby:type_name -> cluster.v1.VolumeStandby
+	112, // 104: raft.v1.StartVolumeMove.move:type_name -> cluster.v1.VolumeMove
+	113, // 105: raft.v1.AdvanceVolumeMove.from:type_name -> cluster.v1.VolumeMove.Phase
+	113, // 106: raft.v1.AdvanceVolumeMove.to:type_name -> cluster.v1.VolumeMove.Phase
+	76,  // 107: raft.v1.PutVolumeRestores.items:type_name -> raft.v1.PutVolumeRestores.Item
+	114, // 108: raft.v1.SetDataRestore.restore:type_name -> cluster.v1.DataRestore
+	115, // 109: raft.v1.PutNode.spec:type_name -> cluster.v1.NodeSpec
+	89,  // 110: raft.v1.PutNode.role:type_name -> cluster.v1.NodeRole
+	116, // 111: raft.v1.ObserveNode.description:type_name -> cluster.v1.NodeDescription
+	117, // 112: raft.v1.ObserveNode.status:type_name -> cluster.v1.NodeStatus
+	42,  // 113: raft.v1.ObserveNode.images:type_name -> raft.v1.NodeImages
+	41,  // 114: raft.v1.ObserveNode.found:type_name -> raft.v1.NodeAddresses
+	43,  // 115: raft.v1.ObserveNode.volumes:type_name -> raft.v1.NodeVolumes
+	118, // 116: raft.v1.NodeImages.images:type_name -> cluster.v1.NodeImage
+	119, // 117: raft.v1.NodeVolumes.volumes:type_name -> cluster.v1.NodeVolume
+	82,  // 118: raft.v1.DeleteNode.expires_at:type_name -> google.protobuf.Timestamp
+	120, // 119: raft.v1.PutService.spec:type_name -> cluster.v1.ServiceSpec
+	121, // 120: raft.v1.PutService.ports:type_name -> cluster.v1.Port
+	122, // 121: raft.v1.PutService.images:type_name -> cluster.v1.ResolvedImage
+	123, // 122: raft.v1.PutService.files:type_name -> cluster.v1.ResolvedFile
+	93,  // 123: raft.v1.PutService.docker_form:type_name -> cluster.v1.DockerForm
+	122, // 124: raft.v1.PutService.replaced_images:type_name -> cluster.v1.ResolvedImage
+	47,  // 125: raft.v1.PutService.follows:type_name -> raft.v1.FollowedFailure
+	124, // 126: raft.v1.SetImageChecks.checks:type_name -> cluster.v1.ImageCheck
+	125, // 127: raft.v1.AutoscaleService.policy:type_name -> cluster.v1.AutoscalePolicy
+	126, // 128: raft.v1.SetJobStatus.status:type_name -> cluster.v1.JobStatus
+	127, // 129: raft.v1.SetUpdateStatus.status:type_name -> cluster.v1.UpdateStatus
+	120, // 130: raft.v1.SetUpdateStatus.spec:type_name -> cluster.v1.ServiceSpec
+	122, // 131: raft.v1.SetUpdateStatus.images:type_name -> cluster.v1.ResolvedImage
+	123, // 132: raft.v1.SetUpdateStatus.files:type_name -> cluster.v1.ResolvedFile
+	128, // 133: raft.v1.SetRebalanceStatus.status:type_name -> cluster.v1.RebalanceStatus
+	129, // 134: raft.v1.ChangeStack.revisions:type_name -> cluster.v1.StackRevision
+	130, // 135: raft.v1.ChangeStack.retired:type_name -> cluster.v1.ObjectRef
+	14,  // 136: raft.v1.ChangeStack.networks:type_name -> raft.v1.CreateNetwork
+	16,  // 137: raft.v1.ChangeStack.files:type_name -> raft.v1.PutFile
+	28,  // 138: raft.v1.ChangeStack.new_volumes:type_name -> raft.v1.CreateVolume
+	29,  // 139: raft.v1.ChangeStack.volumes:type_name -> raft.v1.UpdateVolume
+	45,  // 140: raft.v1.ChangeStack.services:type_name -> raft.v1.PutService
+	77,  // 141: raft.v1.ChangeStack.policies:type_name -> raft.v1.ChangeStack.PoliciesEntry
+	131, // 142: raft.v1.ChangeStack.documents:type_name -> cluster.v1.Document
+	57,  // 143: raft.v1.ChangeStack.balancers:type_name -> raft.v1.PutBalancer
+	78,  // 144: raft.v1.ChangeStack.paused:type_name -> raft.v1.ChangeStack.PausedEntry
+	79,  // 145: raft.v1.ChangeStack.successors:type_name -> raft.v1.ChangeStack.SuccessorsEntry
+	80,  // 146: raft.v1.ChangeStack.task_metadata:type_name -> raft.v1.ChangeStack.TaskMetadataEntry
+	132, // 147: raft.v1.ChangeStack.stop_grace:type_name -> google.protobuf.Duration
+	133, // 148: raft.v1.ChangeStack.source:type_name -> cluster.v1.StackSource
+	134, // 149: raft.v1.ChangeStack.inputs:type_name -> cluster.v1.StackInputs
+	81,  // 150: raft.v1.ChangeStack.prerequisites:type_name -> raft.v1.ChangeStack.PrerequisitesEntry
+	131, // 151: raft.v1.WriteVolatile.document:type_name -> cluster.v1.Document
+	135, // 152: raft.v1.PutBalancer.spec:type_name -> cluster.v1.BalancerSpec
+	136, // 153: raft.v1.CreateTask.task:type_name -> cluster.v1.Task
+	137, // 154: raft.v1.AssignTask.attachments:type_name -> cluster.v1.Attachment
+	138, // 155: raft.v1.AssignTask.generic:type_name -> cluster.v1.GenericResource
+	139, // 156: raft.v1.PutEndpoint.endpoint:type_name -> cluster.v1.NodeEndpoint
+	140, // 157: raft.v1.SetDesired.desired:type_name -> cluster.v1.TaskState
+	132, // 158: raft.v1.SetDesired.stop_grace:type_name -> google.protobuf.Duration
+	141, // 159: raft.v1.ObserveTask.status:type_name -> cluster.v1.TaskStatus
+	142, // 160: raft.v1.CreateReceiver.spec:type_name -> cluster.v1.ReceiverSpec
+	143, // 161: raft.v1.QueueNotifications.notifications:type_name -> cluster.v1.Notification
+	132, // 162: raft.v1.RecordDelivery.retry_after:type_name -> google.protobuf.Duration
+	144, // 163: raft.v1.PutSilence.silence:type_name -> cluster.v1.Silence
+	82,  // 164: raft.v1.DeleteSilence.created_at:type_name -> google.protobuf.Timestamp
+	106, // 165: raft.v1.PutVolumeRestores.Item.spec:type_name -> cluster.v1.VolumeSpec
+	145, // 166: raft.v1.PutVolumeRestores.Item.from:type_name -> cluster.v1.VolumeRestore
+	145, // 167: raft.v1.PutVolumeRestores.Item.to:type_name -> cluster.v1.VolumeRestore
+	107, // 168: raft.v1.PutVolumeRestores.Item.policy:type_name -> cluster.v1.VolumePolicy
+	146, // 169: raft.v1.PutVolumeRestores.Item.foreign:type_name -> cluster.v1.ForeignRepository
+	125, // 170: raft.v1.ChangeStack.PoliciesEntry.value:type_name -> cluster.v1.AutoscalePolicy
+	28,  // 171: raft.v1.ChangeStack.SuccessorsEntry.value:type_name -> raft.v1.CreateVolume
+	147, // 172: raft.v1.ChangeStack.TaskMetadataEntry.value:type_name -> cluster.v1.TaskMetadata
+	148, // 173: raft.v1.ChangeStack.PrerequisitesEntry.value:type_name -> cluster.v1.Prerequisites
+	174, // [174:174] is the sub-list for method output_type
+	174, // [174:174] is the sub-list for method input_type
+	174, // [174:174] is the sub-list for extension type_name
+	174, // [174:174] is the sub-list for extension extendee
+	0,   // [0:174] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_command_proto_init() }
@@ -6821,22 +6909,23 @@ func file_raft_v1_command_proto_init() {
 		(*Change_DeleteSilence)(nil),
 		(*Change_CreateBackupKey)(nil),
 		(*Change_PutBackupSet)(nil),
+		(*Change_PutVolumeRestriction)(nil),
 		(*Change_Note)(nil),
 	}
 	file_raft_v1_command_proto_msgTypes[29].OneofWrappers = []any{}
-	file_raft_v1_command_proto_msgTypes[30].OneofWrappers = []any{
+	file_raft_v1_command_proto_msgTypes[31].OneofWrappers = []any{
 		(*SetVolumeStatus_Standby)(nil),
 		(*SetVolumeStatus_LeaseExtension)(nil),
 		(*SetVolumeStatus_AwaitedNode)(nil),
 	}
-	file_raft_v1_command_proto_msgTypes[54].OneofWrappers = []any{}
+	file_raft_v1_command_proto_msgTypes[55].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_raft_v1_command_proto_rawDesc), len(file_raft_v1_command_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   81,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -124,6 +124,7 @@ type SnapshotItem struct {
 	//	*SnapshotItem_Receiver
 	//	*SnapshotItem_BackupSet
 	//	*SnapshotItem_Silence
+	//	*SnapshotItem_VolumeRestriction
 	Kind          isSnapshotItem_Kind `protobuf_oneof:"kind"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -346,6 +347,15 @@ func (x *SnapshotItem) GetSilence() *v11.Silence {
 	return nil
 }
 
+func (x *SnapshotItem) GetVolumeRestriction() *v11.VolumeRestriction {
+	if x != nil {
+		if x, ok := x.Kind.(*SnapshotItem_VolumeRestriction); ok {
+			return x.VolumeRestriction
+		}
+	}
+	return nil
+}
+
 type isSnapshotItem_Kind interface {
 	isSnapshotItem_Kind()
 }
@@ -431,6 +441,10 @@ type SnapshotItem_Silence struct {
 	Silence *v11.Silence `protobuf:"bytes,36,opt,name=silence,proto3,oneof"`
 }
 
+type SnapshotItem_VolumeRestriction struct {
+	VolumeRestriction *v11.VolumeRestriction `protobuf:"bytes,45,opt,name=volume_restriction,json=volumeRestriction,proto3,oneof"`
+}
+
 func (*SnapshotItem_Cluster) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Secrets) isSnapshotItem_Kind() {}
@@ -470,6 +484,8 @@ func (*SnapshotItem_Receiver) isSnapshotItem_Kind() {}
 func (*SnapshotItem_BackupSet) isSnapshotItem_Kind() {}
 
 func (*SnapshotItem_Silence) isSnapshotItem_Kind() {}
+
+func (*SnapshotItem_VolumeRestriction) isSnapshotItem_Kind() {}
 
 // AppliedRequest records the outcome of a user's request.
 type AppliedRequest struct {
@@ -617,12 +633,12 @@ var File_raft_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/backupset.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/finding.proto\x1a\x15cluster/v1/host.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
+	"\x16raft/v1/snapshot.proto\x12\araft.v1\x1a\x13call/v1/since.proto\x1a\x1acluster/v1/backupset.proto\x1a\x19cluster/v1/balancer.proto\x1a\x18cluster/v1/cluster.proto\x1a\x19cluster/v1/document.proto\x1a\x15cluster/v1/file.proto\x1a\x18cluster/v1/finding.proto\x1a\x15cluster/v1/host.proto\x1a\x18cluster/v1/network.proto\x1a\x15cluster/v1/node.proto\x1a\x19cluster/v1/receiver.proto\x1a\x1ccluster/v1/restriction.proto\x1a\x18cluster/v1/service.proto\x1a\x16cluster/v1/stack.proto\x1a\x15cluster/v1/task.proto\x1a\x15cluster/v1/user.proto\x1a\x17cluster/v1/volume.proto\x1a\x16events/v1/events.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9a\x01\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
-	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\x89\b\n" +
+	"\x06events\x18\x04 \x01(\v2\x12.events.v1.JournalR\x06events\"\xdf\b\n" +
 	"\fSnapshotItem\x12/\n" +
 	"\acluster\x18\x01 \x01(\v2\x13.cluster.v1.ClusterH\x00R\acluster\x126\n" +
 	"\asecrets\x18\x02 \x01(\v2\x1a.cluster.v1.ClusterSecretsH\x00R\asecrets\x12&\n" +
@@ -645,7 +661,8 @@ const file_raft_v1_snapshot_proto_rawDesc = "" +
 	"\breceiver\x18  \x01(\v2\x14.cluster.v1.ReceiverB\x04\xe0\xf9\x18\x04H\x00R\breceiver\x12<\n" +
 	"\n" +
 	"backup_set\x18# \x01(\v2\x15.cluster.v1.BackupSetB\x04\xe0\xf9\x18\x04H\x00R\tbackupSet\x125\n" +
-	"\asilence\x18$ \x01(\v2\x13.cluster.v1.SilenceB\x04\xe0\xf9\x18\x06H\x00R\asilenceB\x06\n" +
+	"\asilence\x18$ \x01(\v2\x13.cluster.v1.SilenceB\x04\xe0\xf9\x18\x06H\x00R\asilence\x12T\n" +
+	"\x12volume_restriction\x18- \x01(\v2\x1d.cluster.v1.VolumeRestrictionB\x04\xe0\xf9\x18\aH\x00R\x11volumeRestrictionB\x06\n" +
 	"\x04kind\"\xd3\x01\n" +
 	"\x0eAppliedRequest\x12\x1d\n" +
 	"\n" +
@@ -700,6 +717,7 @@ var (
 		(*v11.Receiver)(nil),          // 21: cluster.v1.Receiver
 		(*v11.BackupSet)(nil),         // 22: cluster.v1.BackupSet
 		(*v11.Silence)(nil),           // 23: cluster.v1.Silence
+		(*v11.VolumeRestriction)(nil), // 24: cluster.v1.VolumeRestriction
 	}
 )
 
@@ -726,12 +744,13 @@ var file_raft_v1_snapshot_proto_depIdxs = []int32{
 	21, // 19: raft.v1.SnapshotItem.receiver:type_name -> cluster.v1.Receiver
 	22, // 20: raft.v1.SnapshotItem.backup_set:type_name -> cluster.v1.BackupSet
 	23, // 21: raft.v1.SnapshotItem.silence:type_name -> cluster.v1.Silence
-	4,  // 22: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	24, // 22: raft.v1.SnapshotItem.volume_restriction:type_name -> cluster.v1.VolumeRestriction
+	4,  // 23: raft.v1.AppliedRequest.at:type_name -> google.protobuf.Timestamp
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_raft_v1_snapshot_proto_init() }
@@ -760,6 +779,7 @@ func file_raft_v1_snapshot_proto_init() {
 		(*SnapshotItem_Receiver)(nil),
 		(*SnapshotItem_BackupSet)(nil),
 		(*SnapshotItem_Silence)(nil),
+		(*SnapshotItem_VolumeRestriction)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

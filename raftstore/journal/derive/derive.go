@@ -63,7 +63,7 @@ func (d *diff) compare(o object) {
 		compareBy(d, o.id, (*state.State).File, fileEvents)
 	case state.KindFileContent: // reported as a revision of its secret or config
 	case state.KindDocument: // reported through the objects that the document translates to
-	case state.KindBalancer, state.KindReceiver, state.KindSilence: // only the audit log records them
+	case state.KindBalancer, state.KindReceiver, state.KindSilence, state.KindVolumeRestriction: // only the audit log records them
 	case state.KindBackupSet:
 		compareBy(d, o.id, state.BackupSet, backupSetEvents)
 	case state.KindHost:

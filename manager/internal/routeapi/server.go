@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/dispatcher/plan"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/routes"
+	"github.com/muster/muster/manager/internal/routetraffic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/page"
@@ -43,6 +44,9 @@ func (s *Server) ListRoutes(_ context.Context, r *controlpb.ListRoutesRequest) (
 		v := &controlpb.RouteView{Route: r, Backends: uint32(len(plan.RouteEndpoints(st, r))), Routed: mark >= max(h.GetVersion(), st.Cluster().GetVersion())}
 		if spec.RouteTLS(r.GetRoute()) != clusterpb.Route_TLS_OFF {
 			v.Certificate = routes.Status(st, h, now)
+		}
+		for _, svc := range routetraffic.Services(st, r) {
+			v.ServiceIds = append(v.ServiceIds, svc.GetId())
 		}
 		return v
 	})

@@ -204,7 +204,9 @@ type RouteView struct {
 	Certificate *CertificateStatus `protobuf:"bytes,3,opt,name=certificate,proto3" json:"certificate,omitempty"`
 	// routed is true if every live node has applied the host's certificate and the cluster's settings, which include the
 	// dashboard's route. Only the leader sets it.
-	Routed        bool `protobuf:"varint,4,opt,name=routed,proto3" json:"routed,omitempty"`
+	Routed bool `protobuf:"varint,4,opt,name=routed,proto3" json:"routed,omitempty"`
+	// service_ids are the route's service, or the services that its balancer selects.
+	ServiceIds    []string `protobuf:"bytes,5,rep,name=service_ids,json=serviceIds,proto3" json:"service_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -265,6 +267,13 @@ func (x *RouteView) GetRouted() bool {
 		return x.Routed
 	}
 	return false
+}
+
+func (x *RouteView) GetServiceIds() []string {
+	if x != nil {
+		return x.ServiceIds
+	}
+	return nil
 }
 
 // CertificateStatus describes the certificate of a host.
@@ -504,12 +513,14 @@ const file_control_v1_route_proto_rawDesc = "" +
 	"page_token\x18\x02 \x01(\tR\tpageToken\"k\n" +
 	"\x12ListRoutesResponse\x12-\n" +
 	"\x06routes\x18\x01 \x03(\v2\x15.control.v1.RouteViewR\x06routes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xad\x01\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\xce\x01\n" +
 	"\tRouteView\x12+\n" +
 	"\x05route\x18\x01 \x01(\v2\x15.cluster.v1.HostRouteR\x05route\x12\x1a\n" +
 	"\bbackends\x18\x02 \x01(\rR\bbackends\x12?\n" +
 	"\vcertificate\x18\x03 \x01(\v2\x1d.control.v1.CertificateStatusR\vcertificate\x12\x16\n" +
-	"\x06routed\x18\x04 \x01(\bR\x06routed\"\x9d\x02\n" +
+	"\x06routed\x18\x04 \x01(\bR\x06routed\x12\x1f\n" +
+	"\vservice_ids\x18\x05 \x03(\tR\n" +
+	"serviceIds\"\x9d\x02\n" +
 	"\x11CertificateStatus\x129\n" +
 	"\x05state\x18\x01 \x01(\x0e2#.control.v1.CertificateStatus.StateR\x05state\x127\n" +
 	"\tnot_after\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\bnotAfter\x12\x18\n" +

@@ -774,7 +774,8 @@ type MissingPath struct {
 	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
 	// empty_parent is the path's nearest existing parent, if that is an empty directory.
 	EmptyParent string `protobuf:"bytes,2,opt,name=empty_parent,json=emptyParent,proto3" json:"empty_parent,omitempty"`
-	// unmounted is a parent for which /etc/fstab lists a file system that is not mounted.
+	// unmounted is evidence of a missing disk: a parent for which /etc/fstab lists a file system that is not mounted, or
+	// a dangling symbolic link in the path.
 	Unmounted     string `protobuf:"bytes,3,opt,name=unmounted,proto3" json:"unmounted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

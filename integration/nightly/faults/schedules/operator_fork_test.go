@@ -29,7 +29,7 @@ func (o *operator) fork() {
 
 	o.cluster.Restart(other.Node)
 	o.cluster.Isolate(other.Node)
-	o.finishRecovery(other, o.musterOn(other, "swarm restore -i key --remove-unreachable "+filepath.Join(bucket, file)))
+	o.recoverOn(other, "swarm restore -i key --remove-unreachable "+filepath.Join(bucket, file))
 	for _, line := range []string{
 		"swarm backup schedule set --volumes --keep 1 -R key.pub " + bucket, "swarm backup schedule apply-retention",
 		"swarm backup schedule run", "volume backups rm --former data",

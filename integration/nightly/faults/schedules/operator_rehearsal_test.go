@@ -22,8 +22,7 @@ func (o *operator) rehearseTotalLoss() {
 	h, file := &host{Node: o.cluster.Nodes["i2"]}, fmt.Sprint("cluster", o.data.names, ".age")
 	o.must("swarm backup -R key.pub %s", file)
 	o.cluster.Restart(h.Node)
-	out := o.musterOn(h, "swarm restore --rehearse -i key "+file)
-	if o.finishRecovery(h, out) {
+	if _, restored := o.recoverOn(h, "swarm restore --rehearse -i key "+file); restored {
 		o.report(o.checkRehearsedData(h))
 	}
 	for _, line := range []string{"volume backups create data", "swarm backup schedule set --volumes -R key.pub " + filepath.Join(o.cluster.WorkDir, "bucket")} {

@@ -42,11 +42,11 @@ func (o *operator) restoreAfterFailedTest() {
 	}
 
 	o.cluster.Restart(h.Node)
-	out := o.musterOn(h, "swarm restore --yes --rehearse -i key "+file)
+	out, restored := o.recoverOn(h, "swarm restore --yes --rehearse -i key "+file)
 	if !strings.HasSuffix(offeredRestore.FindString(out.Out), passed) {
 		o.report(violation(errWrongData, "the recovery does not offer backup %s, which passed its test: %s", passed, out.Out))
 	}
-	if o.finishRecovery(h, out) {
+	if restored {
 		o.report(o.checkRehearsedData(h))
 	}
 	o.succeeded(o.musterOn(h, "swarm leave --force"))
@@ -56,15 +56,21 @@ func (o *operator) restoreAfterFailedTest() {
 	o.must("volume backups test -q data")
 }
 
-// finishRecovery reports whether a recovery has restored the database. If a doubtful backup has stopped it, no writer may
-// start before the first of the offered commands.
-func (o *operator) finishRecovery(h *host, out cluster.Output) bool {
+// recoverOn runs a recovery, and reports whether it has restored the database.
+func (o *operator) recoverOn(h *host, line string) (out cluster.Output, restored bool) {
+	wasJustified := o.justifiesDoubt() // a backup of the original can end the doubt before the command does
+	out = o.musterOn(h, line)
 	if !strings.Contains(out.Out, "is doubtful") {
-		return o.succeeded(out)
+		return out, o.succeeded(out)
 	}
-	if !o.justifiesDoubt() {
+	if !wasJustified && !o.justifiesDoubt() {
 		o.report(violation(errFalseFinding, "a healthy backup is doubtful: %s", out.Out))
 	}
+	return out, o.chooseBackup(h, out)
+}
+
+// chooseBackup runs the first command that a stopped recovery has offered. No writer may start before it.
+func (o *operator) chooseBackup(h *host, out cluster.Output) bool {
 	time.Sleep(10 * time.Second)
 	for _, name := range volumes {
 		if _, err := os.Stat(cluster.VolumeDir(h.Node, name)); err == nil || out.Status == 0 {

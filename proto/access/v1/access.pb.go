@@ -988,7 +988,10 @@ type CheckAccessRequest struct {
 	// name selects one object. If it is empty, the check applies to any object of the kind.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	// user is the user to check. The default is the caller. Only admins may set it.
-	User          string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	User string `protobuf:"bytes,4,opt,name=user,proto3" json:"user,omitempty"`
+	// enforce returns a denial as an error, so that the audit log records it. It is for a client that would otherwise
+	// make the denied call.
+	Enforce       bool `protobuf:"varint,5,opt,name=enforce,proto3" json:"enforce,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1049,6 +1052,13 @@ func (x *CheckAccessRequest) GetUser() string {
 		return x.User
 	}
 	return ""
+}
+
+func (x *CheckAccessRequest) GetEnforce() bool {
+	if x != nil {
+		return x.Enforce
+	}
+	return false
 }
 
 type CheckAccessResponse struct {
@@ -1163,12 +1173,13 @@ const file_access_v1_access_proto_rawDesc = "" +
 	"\x04user\x18\x01 \x01(\v2\x10.cluster.v1.UserR\x04user\x126\n" +
 	"\n" +
 	"credential\x18\x02 \x01(\v2\x16.cluster.v1.CredentialR\n" +
-	"credential\"p\n" +
+	"credential\"\x8a\x01\n" +
 	"\x12CheckAccessRequest\x12\x18\n" +
 	"\x04verb\x18\x01 \x01(\tB\x04\xe0\xf3\x18\x01R\x04verb\x12\x18\n" +
 	"\x04kind\x18\x02 \x01(\tB\x04\xe0\xf3\x18\x01R\x04kind\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
-	"\x04user\x18\x04 \x01(\tR\x04user\"G\n" +
+	"\x04user\x18\x04 \x01(\tR\x04user\x12\x18\n" +
+	"\aenforce\x18\x05 \x01(\bR\aenforce\"G\n" +
 	"\x13CheckAccessResponse\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason2\x9a\t\n" +

@@ -40,9 +40,23 @@ func TestParseTime(t *testing.T) {
 			}
 		})
 	}
-	for _, in := range []string{"", "yesterday", "-5m", "1.2.3", "-1"} {
+	for _, in := range []string{"", "yesterday", "-5m", "1.2.3", "-1", "24:00", "03:60", "03:"} {
 		if got, err := ParseTime(in, noon); err == nil {
 			t.Errorf("ParseTime(%q) = %s, want an error", in, got)
+		}
+	}
+}
+
+func TestTimeOfDayIsItsLatestOccurrence(t *testing.T) {
+	now := time.Date(2026, 3, 1, 8, 0, 0, 0, time.Local)
+	for in, want := range map[string]time.Time{
+		"03:00":    time.Date(2026, 3, 1, 3, 0, 0, 0, time.Local),
+		"3:04:05":  time.Date(2026, 3, 1, 3, 4, 5, 0, time.Local),
+		"08:00":    now,
+		"08:00:01": time.Date(2026, 2, 28, 8, 0, 1, 0, time.Local),
+	} {
+		if got, err := ParseTime(in, now.UTC()); err != nil || !got.Equal(want) {
+			t.Errorf("ParseTime(%q) = %s, %v, want %s", in, got, err, want)
 		}
 	}
 }

@@ -172,7 +172,9 @@ func (r *runtime) release(ctx context.Context, x *containerd.Executor, logs *log
 }
 
 func (r *runtime) disk() diskusage.Server {
-	return diskusage.Server{Images: r.images, Volumes: r.volumes, BuildCache: r.builder, Standalone: r.standalone, StateDir: r.cfg.StateDir}
+	return diskusage.Server{
+		Images: r.images, Volumes: r.volumes, BuildCache: r.builder, Standalone: r.standalone, StateDir: r.cfg.StateDir, Host: os.DirFS("/"),
+	}
 }
 
 // volumeStore creates the volume directory before any volume exists, because some global services bind-mount the

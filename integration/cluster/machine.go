@@ -54,7 +54,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 		Inside:   executortest.Inside{Fake: n.Runtime, Dir: filepath.Join(n.dir, "containers")},
 		Traffic:  n.Kernel.traffic,
 		Volumes:  kept,
-		Disk:     diskusage.Server{Volumes: kept, StateDir: n.dir},
+		Disk:     diskusage.Server{Volumes: kept, StateDir: n.dir, Host: &n.HostFS},
 		Logs:     fakeLogs{n},
 		Describe: l.describeMachine,
 		Troubles: trouble.New(slog.New(slog.DiscardHandler), l.checks()...),

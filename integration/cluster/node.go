@@ -38,6 +38,8 @@ type Node struct {
 	Faults *Faults
 	// Meter holds the resource usage of the node's tasks.
 	Meter Meter
+	// HostFS has the node's host paths.
+	HostFS HostFS
 	// Responses are the samples of the node's proxy.
 	Responses Responses
 	// Log holds the log of the node's daemon.

@@ -1,10 +1,11 @@
-// Package diskusage reports this node's disk usage to the leader, and removes the images that the
+// Package diskusage reports this node's disk usage and host paths to the leader, and removes the images that the
 // leader has found unused.
 package diskusage
 
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"maps"
 	"slices"
 
@@ -38,6 +39,8 @@ type Server struct {
 	}
 	// StateDir holds the logs of tasks.
 	StateDir string
+	// Host is the node's root directory.
+	Host fs.FS
 }
 
 // MeasureItems lists the node's items of a kind, with their sizes.

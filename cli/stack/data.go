@@ -43,6 +43,9 @@ func (o dataOptions) writeVolumes(env *command.Env, volumes []project.Volume) {
 		default:
 			state = "; this computer has data for it: " + dataRemedy
 		}
+		if v.Inferred && !v.Used {
+			state += "; no node has this path: to mount it from a node instead, create it there, and list it in x-muster.host"
+		}
 		line(env.Out, "%s is volume %s%s", path, v.Name, state)
 		if v.Used && v.Content == project.Data && o.importData {
 			env.Warn(command.Printable(fmt.Sprintf("%s is not imported, because its volume is not new; to discard the volume's data and import again, "+

@@ -2,15 +2,18 @@ package stack
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/stack"
+	systempb "github.com/muster/muster/proto/system/v1"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -56,4 +59,36 @@ func readDeployed(ctx context.Context, env *command.Env, name string, d *project
 		}
 	}
 	return err
+}
+
+// findHostPaths implements [project.Deploy.FindPaths].
+func findHostPaths(ctx context.Context, env *command.Env, name string, paths []string) (project.Hosts, error) {
+	conn, err := env.Control()
+	if err != nil {
+		return project.Hosts{}, err
+	}
+	r, err := systempb.NewSystemServiceClient(conn).FindHostPaths(ctx, &systempb.FindHostPathsRequest{Stack: name, Paths: paths})
+	switch {
+	case call.IsUnknownMethod(err):
+		return project.Hosts{}, nil
+	case errdefs.IsPermissionDenied(err):
+		return project.Hosts{Denied: true}, nil
+	case err != nil:
+		return project.Hosts{}, fmt.Errorf("cannot look for the sources of bind mounts on the nodes: %w", err)
+	}
+	reports := make(map[string]*systempb.NodePaths)
+	for _, report := range r.GetNodes() {
+		reports[report.GetNodeId()] = report
+	}
+	hosts := project.Hosts{UsedBy: r.GetUsedBy()}
+	views, err := client.ListNodes(ctx, controlpb.NewNodeServiceClient(conn))
+	for _, view := range views {
+		report := reports[view.GetNode().GetId()]
+		n := project.HostPaths{Node: view.GetNode(), Reported: report != nil && report.GetError() == "", Missing: make(map[string]*systempb.MissingPath)}
+		for _, m := range report.GetMissing() {
+			n.Missing[m.GetPath()] = m
+		}
+		hosts.Nodes = append(hosts.Nodes, n)
+	}
+	return hosts, err
 }

@@ -87,7 +87,7 @@ type source struct {
 	scopedImages bool
 	// keptSecrets are the secrets whose content this computer does not have.
 	keptSecrets []string
-	// paths has the decisions about the relative binds.
+	// paths has the decisions about the binds.
 	paths project.Deploy
 	// stdin is a copy of standard input, which the build must read again.
 	stdin bytes.Buffer
@@ -170,12 +170,18 @@ func (s *source) translate(ctx context.Context, env *command.Env) (*compose.Stac
 		return s.scopedImages
 	}
 	s.files.Stdin = io.TeeReader(env.In, &s.stdin)
-	var deployedErr error
+	var deployedErr, hostsErr error
 	s.paths.Lookup = deployedOnce(ctx, env, &deployedErr)
+	s.paths.FindPaths = func(name string, paths []string) (hosts project.Hosts) {
+		if deployedErr == nil {
+			hosts, hostsErr = findHostPaths(ctx, env, name, paths)
+		}
+		return hosts
+	}
 	hooks := stackplan.WithScopedImages(stackplan.WithKeepSecret(ctx, keep), useScoped)
 	loaded, err := compose.Load(project.WithDeploy(hooks, &s.paths), *s.files)
-	if deployedErr != nil {
-		return nil, errors.Join(deployedErr, err)
+	if deployedErr != nil || hostsErr != nil {
+		return nil, errors.Join(deployedErr, hostsErr, err)
 	}
 	if lookupErr != nil {
 		return nil, errors.Join(err, lookupErr)

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 	"unicode"
 
+	"github.com/muster/muster/convert/compose/internal/hostpath"
 	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/flags"
+	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
@@ -28,10 +31,27 @@ func isRelative(source string) bool {
 	return source != "" && !filepath.IsAbs(source) && source[0] != '/' && source[0] != '~'
 }
 
-// copyBind converts a relative bind to a config tree. The copies on the nodes are read-only, because writes to them
+// isProjectBind reports whether a mount is a relative bind, or another bind that is treated like one.
+func (p *project) isProjectBind(mount value) bool {
+	return isRelativeBind(mount) || p.decisionOf(mount).Action == hostpath.Convert
+}
+
+// sourceOfBind returns the source of a project bind in the form that is the same on every client.
+func (p *project) sourceOfBind(bind value) string {
+	written, s := bind.Get("source").Text(), p.absoluteOf(bind)
+	switch {
+	case s == nil:
+		return written
+	case strings.HasSuffix(written, "/"):
+		return s.Name + "/"
+	}
+	return s.Name
+}
+
+// copyBind converts a project bind to a config tree. The copies on the nodes are read-only, because writes to them
 // would be lost.
 func copyBind(p *project, v value) *clusterpb.FileReference {
-	source, target := v.Get("source").Text(), v.Get("target")
+	source, target := p.sourceOfBind(v), v.Get("target")
 	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
 	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
 	if !p.mayRead(v, "use a config, a named volume, or an absolute path on the nodes") {
@@ -39,6 +59,14 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 	}
 	upload, err := p.layout.Upload(layout.Path(source))
 	switch {
+	case errors.Is(err, layout.ErrUnlisted):
+		v.Errorf("%s exists only on this computer: create it on the node, or list it in x-muster.upload to copy it at each deploy, "+
+			"or in x-muster.data to import it into a volume once", source)
+		return ref
+	case errors.Is(err, layout.ErrMissingFile) && p.decisionOf(v).Inferred:
+		v.Errorf("the file %s exists neither on a node nor on this computer: create it on the node, or mount a file of the project, "+
+			"such as ./%s; for a directory, write %[1]s/", source, path.Base(source))
+		return ref
 	case errors.Is(err, layout.ErrMissingFile):
 		v.Errorf("the file %s does not exist: create it; for a directory, write %[1]s/", source)
 		return ref
@@ -63,15 +91,19 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 
 // reportUpload reports the ways in which a copy differs from the bind mount that the file specifies.
 func reportUpload(p *project, v value, upload layout.Upload) {
-	source, readOnly := v.Get("source").Text(), get(v.Get("read_only"), flags.Bool)
+	source, readOnly := p.sourceOfBind(v), get(v.Get("read_only"), flags.Bool)
 	hidden := p.layout.Hides(layout.Path(source))
 	switch {
 	case upload.Kept:
 		v.Warnf("%s is missing or empty on this computer, so the stack keeps its deployed copy", source)
+	case upload.Missing && len(upload.Excluded) == 0 && p.absoluteOf(v) != nil:
+		v.Warnf("%s is missing, so an empty directory is mounted; to use a host path, create it on the node, and deploy again", source)
 	case upload.Missing && len(upload.Excluded) == 0:
 		v.Warnf("%s does not exist, so an empty directory is mounted", source)
 	case hidden != nil:
 		v.Warnf("%s is copied to the nodes, and hides any version in volume %s; to mount that version, list the path in x-muster.data", source, hidden.Name)
+	case readOnly && isUnlistedOutside(p, source):
+		v.Warnf("%s is copied from this computer, not mounted from a node; to confirm that, list it in x-muster.upload", source)
 	case readOnly:
 	case upload.Database != "":
 		v.Errorf("%s contains the database file %s, but its copies on the nodes are read-only; add :ro, or list the database's directory in x-muster.data",
@@ -81,7 +113,11 @@ func reportUpload(p *project, v value, upload layout.Upload) {
 	}
 }
 
-// checkConfidential reports confidential files in the source of a relative bind. The source is stored as a
+func isUnlistedOutside(p *project, source string) bool {
+	return projectvolume.IsOutside(source) && !slices.Contains(listedPaths(p, "upload"), layout.Path(source))
+}
+
+// checkConfidential reports confidential files in the source of a project bind. The source is stored as a
 // config, which is not protected like a secret.
 func checkConfidential(p *project, v value, source string, excluded []string) {
 	root := p.Abs(source)
@@ -95,7 +131,12 @@ func checkConfidential(p *project, v value, source string, excluded []string) {
 	isPrivate := func(info fs.FileInfo) bool {
 		return info.Name() == ".env" || info.Name() == ".git" || info.Mode().IsRegular() && info.Mode().Perm()&0o044 == 0
 	}
-	if name := findInTree(root, excluded, isPrivate); name != "" {
+	switch name := findInTree(root, excluded, isPrivate); {
+	case name == "":
+	case isUnlistedOutside(p, source):
+		v.Errorf("%s exists only on this computer, and looks private: pass it as a secret, or list %s in x-muster.upload "+
+			"to store a copy that any user who can inspect configs can read", path.Join(source, name), source)
+	default:
 		v.Warnf("%s looks private, but any user who can inspect configs can read its copy; pass it as a secret, or move it", filepath.Join(source, name))
 	}
 }

@@ -17,57 +17,71 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// relativeBinds returns the relative binds of a workload and of its pre_start steps.
-func relativeBinds(workload value) (binds []value) {
-	for _, container := range append(workload.Get("pre_start").Items(), workload) {
-		binds = append(binds, slices.DeleteFunc(container.Get("volumes").Items(), func(v value) bool { return !isRelativeBind(v) })...)
-	}
-	return binds
+// pathLists are the keys of the top-level x-muster that override the decision for a path.
+var pathLists = []string{"data", "upload", "host"}
+
+// projectBinds returns the project binds of a workload and of its pre_start steps.
+func projectBinds(p *project, workload value) []value {
+	return slices.DeleteFunc(binds(workload), func(v value) bool { return !p.isProjectBind(v) })
 }
 
 // listedPaths returns the paths in x-muster.data or x-muster.upload.
 func listedPaths(p *project, key string) (paths []string) {
-	for _, written := range p.Root().Get(extension, key).Texts() {
-		paths = append(paths, layout.Path(written))
+	for _, v := range p.Root().Get(extension, key).Items() {
+		listed := p.portablePath(v.Text(), v.Template())
+		if s := p.absolute[p.expand(v.Text())]; s != nil && !isRelative(v.Text()) {
+			listed = s.path
+		}
+		paths = append(paths, listed)
 	}
 	return paths
 }
 
-// planBinds decides how the relative binds reach the nodes. It must run before the services are read.
+// planBinds decides how the binds reach the nodes. It must run before the services are read.
 func planBinds(p *project) {
-	in := layout.Input{
-		Stack: p.name, Dir: p.Abs("."), Data: listedPaths(p, "data"), Upload: listedPaths(p, "upload"), Copies: make(map[string][]byte),
-	}
-	for _, workload := range p.Workloads() {
-		for _, v := range relativeBinds(workload) {
-			in.Mounts = append(in.Mounts, layout.Mount{
-				Source: v.Get("source").Text(), Target: v.Get("target").Text(), ReadOnly: get(v.Get("read_only"), flags.Bool),
-			})
-		}
-	}
-	checkListedPaths(p, in)
-	if len(in.Mounts) == 0 || p.isolated {
+	checkListedPaths(p)
+	if p.isolated {
 		return
 	}
 	if !p.bindHost {
-		in.Deployed = p.deploy.Deployed(p.name)
-		for _, m := range in.Mounts {
-			in.Copies[layout.Path(m.Source)] = deployedCopy(in.Deployed, treeName(p.name, m.Source))
-		}
-		p.layout = layout.New(in)
+		decideAbsoluteBinds(p)
+		planLayout(p)
 	}
 	keepHostPaths(p)
 	if !p.bindHost {
+		reportAbsoluteBinds(p)
 		for _, workload := range p.Workloads() {
 			checkDataMounts(p, workload)
 		}
 	}
 }
 
-// checkDataMounts reports the settings of a workload that conflict with a volume in place of a relative bind.
+func planLayout(p *project) {
+	in := layout.Input{
+		Stack: p.name, Dir: p.Abs("."), Home: p.Abs("~"), Data: listedPaths(p, "data"), Upload: listedPaths(p, "upload"),
+		Copies: make(map[string][]byte),
+	}
+	for _, workload := range p.Workloads() {
+		for _, v := range projectBinds(p, workload) {
+			source := p.sourceOfBind(v)
+			in.Mounts = append(in.Mounts, layout.Mount{Source: source, Target: v.Get("target").Text(), ReadOnly: get(v.Get("read_only"), flags.Bool)})
+			in.Deployed = p.deploy.Deployed(p.name)
+			in.Copies[layout.Path(source)] = deployedCopy(in.Deployed, treeName(p.name, source))
+		}
+	}
+	if len(in.Mounts) > 0 {
+		p.layout = layout.New(in)
+	}
+}
+
+func isGlobal(workload value) bool {
+	return strings.HasPrefix(workload.Get("deploy", "mode").Text(), "global")
+}
+
+// checkDataMounts reports the settings of a workload that conflict with a volume in place of a bind.
 func checkDataMounts(p *project, workload value) {
-	for _, v := range relativeBinds(workload) {
-		source, create := v.Get("source").Text(), v.Get("bind", "create_host_path")
+	for _, v := range projectBinds(p, workload) {
+		source, create := p.sourceOfBind(v), v.Get("bind", "create_host_path")
 		at, ok := p.layout.Locate(layout.Path(source))
 		if !ok {
 			continue
@@ -75,7 +89,7 @@ func checkDataMounts(p *project, workload value) {
 		if _, err := os.Lstat(p.Abs(source)); err != nil && !at.Volume.Used && create.IsSet() && !get(create, flags.Bool) {
 			create.Errorf("%s does not exist: create it, or remove this key to start with an empty volume", source)
 		}
-		if strings.HasPrefix(workload.Get("deploy", "mode").Text(), "global") {
+		if isGlobal(workload) {
 			v.Warnf("%s is a volume on one node, so the tasks of other nodes cannot start; for data on each node, use a named volume", source)
 		}
 	}
@@ -90,42 +104,54 @@ func deployedCopy(d projectvolume.Deployed, name string) []byte {
 	return nil
 }
 
-// checkListedPaths reports the entries of x-muster.data and x-muster.upload that cannot have an effect. An entry without
-// a mount is only a warning, because its service may be in an inactive profile.
-func checkListedPaths(p *project, in layout.Input) {
-	for _, key := range []string{"data", "upload"} {
+// checkListedPaths reports the entries of [pathLists] that cannot have an effect. An entry without a mount is only a
+// warning, because its service may be in an inactive profile.
+func checkListedPaths(p *project) {
+	listedIn := make(map[string]string)
+	for _, key := range pathLists {
 		for _, v := range p.Root().Get(extension, key).Items() {
-			listed := layout.Path(v.Text())
-			isMounted := slices.ContainsFunc(in.Mounts, func(m layout.Mount) bool {
-				return layout.Path(m.Source) == listed || key == "data" && layout.Overlaps(layout.Path(m.Source), listed)
-			})
-			switch {
-			case !isRelative(v.Text()):
-				v.Errorf("must be a path relative to the compose file, such as ./data")
-			case key == "upload" && slices.Contains(in.Data, listed):
-				v.Errorf("%s is also listed in x-muster.data: remove one entry", v.Text())
-			case !isMounted && !p.isolated:
+			listed := p.expand(v.Text())
+			switch other := listedIn[listed]; {
+			case v.Text() == "":
+				v.Errorf("must be the source of a bind mount, such as ./data")
+			case key == "host" && isRelative(v.Text()):
+				v.Errorf("must be an absolute path, such as /srv/media; for all relative paths, set x-muster.bind to host")
+			case other != "" && other != key:
+				v.Errorf("%s is also listed in x-muster.%s: remove one entry", v.Text(), other)
+			case p.isolated && key != "host" && !isRelative(v.Text()):
+				p.mayRead(v, "use a named volume")
+			case !p.isolated && !isMounted(p, listed, key != "upload"):
 				v.Warnf("has no effect, because no service mounts %s", v.Text())
 			}
+			listedIn[listed] = key
 		}
 	}
 }
 
-// addRelativeBinds adds the relative binds among a container's mounts to c, as volumes and copies.
-func addRelativeBinds(p *project, c *clusterpb.ContainerSpec, mounts []value) {
-	binds := slices.DeleteFunc(slices.Clone(mounts), func(v value) bool { return !isRelativeBind(v) })
-	for _, v := range binds {
-		source := v.Get("source")
+// isMounted reports whether an expanded path is the source of a bind. With nested, a parent or a subdirectory counts too.
+func isMounted(p *project, expanded string, nested bool) bool {
+	return slices.ContainsFunc(p.Workloads(), func(workload value) bool {
+		return slices.ContainsFunc(binds(workload), func(v value) bool {
+			source := p.expand(v.Get("source").Text())
+			return source == expanded || nested && layout.Overlaps(source, expanded)
+		})
+	})
+}
+
+// addProjectBinds adds the project binds among a container's mounts to c, as volumes and copies.
+func addProjectBinds(p *project, c *clusterpb.ContainerSpec, mounts []value) {
+	for _, v := range slices.DeleteFunc(slices.Clone(mounts), func(v value) bool { return !p.isProjectBind(v) }) {
+		source := p.sourceOfBind(v)
 		if p.isolated {
 			c.Files = append(c.Files, copyBind(p, v))
 			continue
 		}
-		if template.Has(source.Text()) {
-			source.Errorf("a relative path cannot be a template: use a named volume with a templated name")
+		if template.Has(source) {
+			v.Get("source").Errorf("a relative path cannot be a template: use a named volume with a templated name")
 			continue
 		}
-		if at, ok := p.layout.Locate(layout.Path(source.Text())); ok {
-			rejectOptions(v, "the volume for "+source.Text(), "bind", "volume", "tmpfs", "image", extension)
+		if at, ok := p.layout.Locate(layout.Path(source)); ok {
+			rejectOptions(v, "the volume for "+source, "bind", "volume", "tmpfs", "image", extension)
 			c.Mounts = append(c.Mounts, dataMount(p, v, mountPoint(v), at))
 		} else {
 			c.Files = append(c.Files, copyBind(p, v))
@@ -137,7 +163,7 @@ func addRelativeBinds(p *project, c *clusterpb.ContainerSpec, mounts []value) {
 // addNested adds the paths below a bind's source that are stored elsewhere, so that the container sees one tree.
 func addNested(p *project, c *clusterpb.ContainerSpec, bind value, mounts []value) {
 	outer := mountPoint(bind)
-	for _, nested := range p.layout.Nested(layout.Path(bind.Get("source").Text())) {
+	for _, nested := range p.layout.Nested(layout.Path(p.sourceOfBind(bind))) {
 		target := path.Join(outer.GetTarget(), nested.Below)
 		covers := func(v value) bool {
 			other := mountPoint(v).GetTarget()
@@ -145,7 +171,7 @@ func addNested(p *project, c *clusterpb.ContainerSpec, bind value, mounts []valu
 		}
 		// A container that has the file at another path does not need it twice. A read-only file in its data directory
 		// would break the usual recursive chown in an entrypoint.
-		isSame := func(v value) bool { return isRelativeBind(v) && layout.Path(v.Get("source").Text()) == nested.Path }
+		isSame := func(v value) bool { return p.isProjectBind(v) && layout.Path(p.sourceOfBind(v)) == nested.Path }
 		at, inVolume := p.layout.Locate(nested.Path)
 		switch {
 		case slices.ContainsFunc(mounts, covers):
@@ -191,6 +217,7 @@ func declareDataVolumes(p *project, volumes []*clusterpb.DeclaredVolume) []*clus
 		declared.Policy.Scope = max(declared.GetPolicy().GetScope(), clusterpb.VolumePolicy_SCOPE_SINGLE)
 
 		v := p.layout.Describe(root)
+		v.Inferred = p.isInferred(v.Path)
 		if p.deploy != nil {
 			p.deploy.Volumes = append(p.deploy.Volumes, v)
 		} else if v.Content != projectvolume.Nothing {

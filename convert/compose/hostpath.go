@@ -3,6 +3,7 @@ package compose
 import (
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/muster/muster/convert/compose/internal/layout"
@@ -16,9 +17,9 @@ func keepHostPaths(p *project) {
 	if p.deploy == nil || p.bindHost && !p.deploy.KeepsHostPaths || p.Options().BindConfig {
 		return
 	}
-	deployed, dir, hasData := p.deploy.Deployed(p.name), "", false
+	dir, hasData := "", false
 	for _, workload := range p.Workloads() {
-		for _, v := range relativeBinds(workload) {
+		for _, v := range slices.DeleteFunc(binds(workload), func(v value) bool { return !isRelativeBind(v) }) {
 			source := layout.Path(v.Get("source").Text())
 			current := deployedBind(p, workload, mountPoint(v).GetTarget())
 			parent, matches := strings.CutSuffix(current, "/"+source)
@@ -34,7 +35,7 @@ func keepHostPaths(p *project) {
 		}
 	}
 	// Docker's CLI and early releases record no inputs, so only the mounts show that the data is on the nodes.
-	if hasData && deployed.Inputs == nil {
+	if hasData && p.deploy.Deployed(p.name).Inputs == nil {
 		p.bindHost, p.deploy.KeepsHostPaths = true, true
 	}
 	if p.bindHost {

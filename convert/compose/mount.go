@@ -1,11 +1,13 @@
 package compose
 
 import (
+	"cmp"
 	"maps"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/convert/compose/internal/hostpath"
 	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/hostdata"
@@ -19,12 +21,12 @@ import (
 // addMounts adds the mounts of v to c.
 func addMounts(p *project, c *clusterpb.ContainerSpec, v value) {
 	for _, item := range v.Get("volumes").Items() {
-		if !isRelativeBind(item) || p.bindHost {
+		if p.bindHost || !isRelativeBind(item) && p.decisionOf(item).Action == hostpath.Keep {
 			c.Mounts = append(c.Mounts, readMount(p, item))
 		}
 	}
 	if !p.bindHost {
-		addRelativeBinds(p, c, v.Get("volumes").Items())
+		addProjectBinds(p, c, v.Get("volumes").Items())
 	}
 	for _, item := range v.Get("tmpfs").Items() {
 		c.Mounts = append(c.Mounts, readTmpfs(item))
@@ -42,7 +44,7 @@ func labelProjectBinds(p *project, s *clusterpb.ServiceSpec, v value) {
 	targets := strings.FieldsFunc(s.GetLabels()[hostdata.ProjectBindsLabel], func(r rune) bool { return r == ',' })
 	for _, item := range v.Get("volumes").Items() {
 		source, target := item.Get("source").Text(), path.Clean(item.Get("target").Text())
-		isBelow := path.IsAbs(source) && hostdata.Within(source, p.Abs("."))
+		isBelow := path.IsAbs(source) && hostdata.Within(source, p.Abs(".")) && p.decisionOf(item).Action == hostpath.Keep
 		if (isBelow || isRelativeBind(item) && p.bindHost) && !slices.Contains(targets, target) {
 			targets = append(targets, target)
 			s.Labels[hostdata.ProjectBindsLabel] = strings.Join(targets, ",")
@@ -68,7 +70,7 @@ func readMount(p *project, v value) *clusterpb.Mount {
 	case "bind":
 		rejectOptions(v, "a bind", "volume", "tmpfs", "image", extension)
 		b := &clusterpb.BindMount{
-			Source:       p.hostPath(source, parse(source, flags.Name, source.Text())),
+			Source:       cmp.Or(p.decisionOf(v).Host, p.hostPath(source, parse(source, flags.Name, source.Text()))),
 			CreateSource: get(v.Get("bind", "create_host_path"), flags.Bool) && !p.isLocalFile(source.Text()),
 		}
 		setEnum(&b.Propagation, v.Get("bind", "propagation"))

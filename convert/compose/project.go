@@ -37,13 +37,15 @@ type project struct {
 	awaited map[string]bool
 	// needsDefault is set once a service attaches to the default network.
 	needsDefault bool
-	// trees holds the configs created from relative binds, by name.
+	// trees holds the configs created from project binds, by name.
 	trees map[string]*clusterpb.DeclaredFile
 	// deploy is nil unless a command deploys the result.
 	deploy *projectvolume.Deploy
-	// layout is set if the files have relative binds, unless bindHost or isolated is set.
+	// layout is set if the files have project binds, unless bindHost or isolated is set.
 	layout *layout.Layout
-	// dataVolumes holds the volumes that relative binds mount, by name.
+	// absolute holds the other sources of binds by their expanded path. It is empty if bindHost or isolated was specified.
+	absolute map[string]*absoluteSource
+	// dataVolumes holds the volumes that project binds mount, by name.
 	dataVolumes map[string]*projectvolume.Volume
 	// hostDir replaces the project's directory in the host paths of relative binds, if it is set.
 	hostDir string
@@ -57,7 +59,7 @@ func newProject(m *model.Model, o Options) *project {
 	return &project{
 		Model: m, name: o.Name, bindHost: o.BindHost, isolated: o.Isolated, literalEnv: make(map[string]bool), declarations: make(map[string]value),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
-		dataVolumes: make(map[string]*projectvolume.Volume),
+		dataVolumes: make(map[string]*projectvolume.Volume), absolute: make(map[string]*absoluteSource),
 	}
 }
 

@@ -71,6 +71,7 @@ func readService(p *project, v value) *clusterpb.DeclaredService {
 	}
 	s.Labels[imageLabel] = main.GetImage()
 	labelProjectBinds(p, s, v)
+	labelOmittedBinds(p, s, v)
 	s.ImageUpdates = orNil(decode(&clusterpb.ImageUpdatePolicy{}, x.Get("image_updates")))
 	setEnum(&s.EndpointMode, deploy.Get("endpoint_mode"))
 	s.TrafficDistribution = get(x.Get("traffic_distribution"), flags.TrafficDistribution)

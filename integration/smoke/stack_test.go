@@ -70,13 +70,14 @@ busybox grep ' /conf/var/cache [^ ]* rw,' /proc/mounts
 busybox cmp /probe.sh /conf/probe.sh
 `
 
-// missingSource is a compose file that binds a directory that does not exist.
+// missingSource is a compose file that insists on a host directory that does not exist.
 const missingSource = `services:
   probe:
     image: nginx:latest
     command: busybox touch /data/written
     volumes: ["%s:/data"]
     deploy: {mode: replicated-job, restart_policy: {delay: 10ms}}
+x-muster: {host: ["%[1]s"]}
 `
 
 // stockNginx takes its servers from /etc/nginx/conf.d, as the official image does.

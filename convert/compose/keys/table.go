@@ -34,7 +34,8 @@ func topLevel() []Row {
 		accepted("version", "obsolete in the specification"),
 		accepted("name", "the default name of the stack"),
 		works("x-muster.{files,env_files,profiles,bind}", "[defaults for the flags](#which-files-are-read) of a deploy"),
-		works("x-muster.{data,upload}", "the [relative paths](#relative-bind-mounts) that are volumes, and those that are uploaded"),
+		works("x-muster.{data,upload}", "the [paths](#relative-bind-mounts) that are volumes, and those that are uploaded"),
+		works("x-muster.host", "the [absolute paths](#absolute-bind-mounts) that are mounted from the node, even if no node has them yet"),
 		rejected("models", noModels),
 	}
 }

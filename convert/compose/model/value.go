@@ -194,6 +194,14 @@ func (v Value) Written() string {
 	return ""
 }
 
+// Template is like Written, but does not interpolate variables.
+func (v Value) Template() string {
+	if found := v.model.sources.find(v); len(found) > 0 {
+		return found[0].Value
+	}
+	return ""
+}
+
 // path returns the key path of v. List items are not numbered, because their line identifies them.
 func (v Value) path() string {
 	switch {

@@ -20,6 +20,12 @@ services:
     command: busybox sleep 1000
     ulimits: {nofile: 2147483647}
     volumes: ["./data:/srv", "./imported:/imported", "./app.db:/app.db", "./optional:/optional:ro"]
+  published:
+    image: probe:1
+    user: "1000"
+    init: true
+    command: busybox sleep 1000
+    volumes: ["/path/to/config:/config", "/path/to/media:/media:ro", "/run/absent:/absent:ro", "/etc/passwd:/host-users:ro"]
   db:
     image: probe:1
     user: "999"
@@ -63,10 +69,13 @@ func TestProjectDataBehavesLikeABindMount(t *testing.T) {
 	expect("db", "busybox chmod 750 /db; echo table >/db/t; busybox chmod 755 /db; busybox cat /app.conf", "one")
 	expect("app", "echo a >/srv/a; echo b >/app.db; busybox ls /srv; busybox ls /optional; busybox cat /srv/db/main/t /srv/app.conf", "a app.conf db table one")
 	expect("app", "busybox stat -c %u:%g:%a /imported/rows.db; busybox stat -c %u /srv /srv/db/main", "1000:1001:640 1000 999")
+	expect("published", "echo c >/config/c; busybox ls /media; test ! -e /absent; busybox grep -c ^root: /host-users", "1")
 
 	write("data/app.conf", "two")
 	manager.MustMuster(deploy...)
 	expect("app", "busybox cat /srv/a /app.db /srv/app.conf", "a b two")
+	manager.MustMuster("service", "update", "--force", "--quiet", "p_published")
+	expect("published", "busybox cat /config/c", "c")
 	expect("db", "busybox cat /db/t /src/data/a /src/app.db", "table a b")
 	if got := manager.MustMuster("stack", "run", "--stack", "p", "--rm", "reader", "busybox", "cat", "/data/a"); strings.TrimSpace(got) != "a" {
 		t.Errorf("a one-off task read %q", got)

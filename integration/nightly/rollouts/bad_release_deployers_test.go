@@ -140,6 +140,7 @@ func (d stackDeployer) create(r appRelease) { d.mustRun(d.update(context.Backgro
 
 func (d stackDeployer) update(ctx context.Context, r appRelease) *exec.Cmd {
 	lines := slices.Concat(
+		when(r.bind, "x-muster: {host: ["+r.bind+"]}"),
 		[]string{"services:", "  web:", "    image: " + cmp.Or(r.image, faultyImage), "    environment: " + string(story.Try(json.Marshal(r.environment())).Must(d.t))},
 		when(r.command, "    entrypoint: ["+r.command+"]"), when(r.user, "    user: "+r.user),
 		when(r.bind, "    volumes: [{type: bind, target: /data, source: "+r.bind+"}]"),

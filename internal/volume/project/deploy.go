@@ -4,6 +4,7 @@ import (
 	"context"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	systempb "github.com/muster/muster/proto/system/v1"
 )
 
 // Deploy connects the translation of compose files to the command that deploys them.
@@ -11,6 +12,8 @@ type Deploy struct {
 	// Lookup returns the current state of a stack, which need not exist. The translation calls it only if the files
 	// have a bind mount, and may call it repeatedly.
 	Lookup func(stack string) Deployed
+	// FindPaths looks for absolute paths on the nodes. The translation calls it at most once.
+	FindPaths func(stack string, paths []string) Hosts
 	// Volumes is set by the translation. It is ordered by path.
 	Volumes []Volume
 	// KeepsHostPaths is set by the translation if only the stack's earlier deploys selected "--bind host".
@@ -25,6 +28,22 @@ type Deployed struct {
 	Objects *clusterpb.ObjectSet
 	// Volumes has the cluster's volumes by name, because volumes outlive their stack.
 	Volumes map[string]StoredVolume
+}
+
+// Hosts has the nodes' reports on some paths. It has no nodes if the managers cannot query them.
+type Hosts struct {
+	// Denied is true if the user may not mount host paths.
+	Denied bool
+	Nodes  []HostPaths
+	// UsedBy maps a path to a service that has used it.
+	UsedBy map[string]string
+}
+
+// HostPaths is the report of one node.
+type HostPaths struct {
+	Node     *clusterpb.Node
+	Reported bool
+	Missing  map[string]*systempb.MissingPath
 }
 
 // StoredVolume is a volume of the cluster.
@@ -54,6 +73,8 @@ type Volume struct {
 	IsFile bool
 	// Used is as in [StoredVolume].
 	Used bool
+	// Inferred is true if the files specify a host path, which becomes a volume because no node has it.
+	Inferred bool
 	// Local is the absolute path on the client, and Content describes it.
 	Local   string
 	Content Content
@@ -82,4 +103,12 @@ func (d *Deploy) Deployed(stack string) Deployed {
 		return Deployed{}
 	}
 	return d.Lookup(stack)
+}
+
+// Hosts calls FindPaths. If d is nil, there are no nodes.
+func (d *Deploy) Hosts(stack string, paths []string) Hosts {
+	if d == nil || len(paths) == 0 {
+		return Hosts{}
+	}
+	return d.FindPaths(stack, paths)
 }

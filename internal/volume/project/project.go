@@ -13,8 +13,17 @@ import (
 )
 
 // Label marks such a volume and its mounts. Its value is the path: clean, with slashes, and relative to the directory of
-// the first compose file.
+// the first compose file, unless it is [IsOutside].
 const Label = "muster.project-path"
+
+// Home is the first element of a path in the client's home directory.
+const Home = "~"
+
+// IsOutside reports whether a path is absolute, or starts with [Home].
+func IsOutside(path string) bool {
+	first, _, _ := strings.Cut(path, "/")
+	return first == Home || strings.HasPrefix(path, "/")
+}
 
 var notInName = lazyregexp.New(`[^a-zA-Z0-9_]+`)
 
@@ -37,7 +46,7 @@ func IsMount(m *clusterpb.Mount) bool { return PathOf(m.GetVolume().GetVolume())
 
 // Display returns a path as compose files write it.
 func Display(path string) string {
-	if path == "." || path == ".." || strings.HasPrefix(path, "../") {
+	if path == "." || path == ".." || strings.HasPrefix(path, "../") || IsOutside(path) {
 		return path
 	}
 	return "./" + path

@@ -12,9 +12,9 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// Mount is a bind mount of a relative path.
+// Mount is a bind mount of a relative path, or of another path that is treated like one.
 type Mount struct {
-	// Source is the path as written.
+	// Source is the path. A final slash marks a directory.
 	Source, Target string
 	ReadOnly       bool
 }
@@ -24,8 +24,9 @@ func Path(source string) string { return path.Clean(filepath.ToSlash(source)) }
 
 // Input is a project and the state of its stack.
 type Input struct {
-	Stack, Dir string
-	Mounts     []Mount
+	// Dir is the project's directory, and Home is the user's.
+	Stack, Dir, Home string
+	Mounts           []Mount
 	// Data and Upload are the paths for which the user has made the decision.
 	Data, Upload []string
 	Deployed     project.Deployed
@@ -114,6 +115,14 @@ func (l *Layout) addStoredRoots(mounted []string) {
 	}
 }
 
+// IsStored reports whether earlier deploys have stored a path in a volume, or have uploaded files for it. tree is the
+// deployed upload, if there is one.
+func IsStored(stack, p string, deployed project.Deployed, tree []byte) bool {
+	l := &Layout{in: Input{Stack: stack, Deployed: deployed}, roots: make(map[string]*project.Volume)}
+	l.addStoredRoots([]string{p})
+	return l.rootOf(p) != nil || hasContent(tree)
+}
+
 func (l *Layout) addRoot(p string, isFile bool) {
 	name := project.VolumeName(l.in.Stack, p, isFile)
 	l.roots[p] = &project.Volume{Name: name, Path: p, IsFile: isFile, Used: l.in.Deployed.Volumes[name].Used, Local: l.abs(p)}
@@ -140,7 +149,7 @@ func (l *Layout) isData(p string, skip []string) bool {
 		return isDataFile(path.Base(p))
 	}
 	found := l.inspectContent(p, skip)
-	return !found.hasFiles || l.looksLikeData(p, found)
+	return !found.hasFiles || !l.mayUpload(p) || l.looksLikeData(p, found)
 }
 
 func (l *Layout) isWritten(p string) bool {
@@ -260,7 +269,7 @@ func (l *Layout) Describe(root *project.Volume) project.Volume {
 		v.Directories = slices.DeleteFunc(found.directories, func(dir string) bool {
 			return dir == "." || slices.ContainsFunc(mounted, func(p string) bool { return within(p, dir) })
 		})
-	case v.IsFile, slices.Contains(l.in.Data, v.Path), l.looksLikeData(v.Path, found):
+	case v.IsFile, slices.Contains(l.in.Data, v.Path), !l.mayUpload(v.Path), l.looksLikeData(v.Path, found):
 		v.Content = project.Data
 	default:
 		v.Content = project.Files

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/proto/file"
 )
 
@@ -85,7 +86,16 @@ func (l *local) addFile(name string, d fs.DirEntry) int64 {
 	return header + info.Size()
 }
 
-func (l *Layout) abs(p string) string { return filepath.Join(l.in.Dir, filepath.FromSlash(p)) }
+// abs returns the client's path for a path of the layout.
+func (l *Layout) abs(p string) string {
+	switch {
+	case path.IsAbs(p):
+		return filepath.FromSlash(p)
+	case project.IsOutside(p):
+		return filepath.Join(l.in.Home, strings.TrimPrefix(p, project.Home))
+	}
+	return filepath.Join(l.in.Dir, filepath.FromSlash(p))
+}
 
 func stat(abs string) (exists, isDir bool) {
 	info, err := os.Stat(abs)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/muster/muster/internal/volume/project"
 )
 
 // The lists are in lower case.
@@ -73,7 +75,7 @@ func hasDataParent(p string) bool {
 
 // below returns the path of child relative to parent, if child is below parent. Both are clean.
 func below(child, parent string) (rest string, ok bool) {
-	rest, ok = child, parent == "." && child != "."
+	rest, ok = child, parent == "." && child != "." && !project.IsOutside(child)
 	if parent != "." {
 		rest, ok = strings.CutPrefix(child, parent+"/")
 	}

@@ -7,13 +7,18 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
 )
 
 // ErrMissingFile is the error of [Layout.Upload] for a path that has a file's name and does not exist.
 var ErrMissingFile = errors.New("the file does not exist")
+
+// ErrUnlisted is the error of [Layout.Upload] for files outside the project that the user has not chosen to upload.
+var ErrUnlisted = errors.New("the path is not listed for an upload")
 
 // Upload is the content of a path that is copied to the nodes.
 type Upload struct {
@@ -44,12 +49,24 @@ func (l *Layout) Upload(p string) (u Upload, err error) {
 		err = ErrMissingFile
 	case found.missing:
 		u.Tree, err = configtree.Encode([]configtree.Entry{directory(".")})
+	case (found.hasFiles || found.isFile) && !l.mayUpload(p):
+		err = ErrUnlisted
 	case len(u.Excluded) == 0:
 		u.Tree, err = configtree.Pack(l.abs(p))
 	default:
 		u.Tree, err = packWithout(l.abs(p), u.Excluded)
 	}
 	return u, err
+}
+
+// mayUpload reports whether the client's files at a path may be copied to the cluster. An absolute path was meant for
+// the nodes. In the home directory, hidden paths such as ~/.ssh and entire folders such as ~/Documents are personal.
+func (l *Layout) mayUpload(p string) bool {
+	if !project.IsOutside(p) || slices.Contains(l.in.Upload, p) || l.hasCopy(p) {
+		return true
+	}
+	isFolder := strings.Count(p, "/") < 2 && !l.isFile(p)
+	return !path.IsAbs(p) && !strings.Contains(p, "/.") && !isFolder
 }
 
 func directory(name string) configtree.Entry {

@@ -13,6 +13,9 @@ selection:
 data-paths:
   x-muster: {data: [./conf/cache], upload: [./new]}
   app: {volumes: ["./conf:/etc/app:ro", "./new:/new"]}
+host-paths:
+  x-muster: {data: [/path/to/app], host: [/path/to/app/media]}
+  app: {volumes: ["/path/to/app/config:/config", "/path/to/app/media:/media"]}
 selected-files:
   x-muster: {files: [production.yaml]}
   app: {}

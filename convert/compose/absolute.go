@@ -1,0 +1,209 @@
+package compose
+
+import (
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/muster/muster/convert/compose/internal/hostpath"
+	"github.com/muster/muster/convert/compose/internal/layout"
+	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/volume/hostdata"
+	projectvolume "github.com/muster/muster/internal/volume/project"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/constraint"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/template"
+)
+
+// omittedBindsLabel is the label of a service that has lost optional bind mounts, because no node had their sources. Its
+// value is a comma-separated list of their targets. It keeps the decision for a deploy that cannot query the nodes.
+const omittedBindsLabel = "muster.omitted-binds"
+
+// absoluteSource is the source of binds that is absolute, or starts with "~".
+type absoluteSource struct {
+	hostpath.Source
+	decision hostpath.Decision
+	// path is the source's path in the layout.
+	path string
+	// first is the first of the binds.
+	first value
+}
+
+// binds returns the binds of a workload and of its pre_start steps.
+func binds(workload value) (all []value) {
+	for _, container := range append(workload.Get("pre_start").Items(), workload) {
+		all = append(all, slices.DeleteFunc(container.Get("volumes").Items(), func(v value) bool { return v.Get("type").Text() != "bind" })...)
+	}
+	return all
+}
+
+// expand returns the clean absolute form of a path.
+func (p *project) expand(written string) string { return layout.Path(p.Abs(written)) }
+
+// absoluteOf returns the source of a mount, or nil if the mount is not an absolute bind that has been decided.
+func (p *project) absoluteOf(mount value) *absoluteSource {
+	source := mount.Get("source").Text()
+	if p.bindHost || mount.Get("type").Text() != "bind" || source == "" || isRelative(source) {
+		return nil
+	}
+	return p.absolute[p.expand(source)]
+}
+
+func (p *project) decisionOf(mount value) hostpath.Decision {
+	if s := p.absoluteOf(mount); s != nil {
+		return s.decision
+	}
+	return hostpath.Decision{}
+}
+
+// portablePath returns the form of a path that is the same on every client. original is its text before interpolation:
+// only "~" or a variable makes a path depend on the client.
+func (p *project) portablePath(written, original string) string {
+	if isRelative(written) {
+		return layout.Path(written)
+	}
+	below := func(dir string) (string, bool) {
+		rest, err := filepath.Rel(dir, p.Abs(written))
+		return filepath.ToSlash(rest), err == nil && filepath.IsLocal(rest) && filepath.Dir(dir) != dir
+	}
+	inHome, isInHome := below(p.Abs("~"))
+	inProject, isInProject := below(p.Abs("."))
+	hasVariable := strings.Contains(original, "$")
+	namesHome := strings.HasPrefix(written, "~") || hasVariable && strings.Contains(original, "HOME")
+	switch {
+	case isInHome && (namesHome || hasVariable && !isInProject):
+		return path.Join(projectvolume.Home, inHome)
+	case isInProject && hasVariable:
+		return inProject
+	}
+	return p.expand(written)
+}
+
+// decideAbsoluteBinds decides for each absolute source whether it stays a path of the nodes.
+func decideAbsoluteBinds(p *project) {
+	for _, workload := range p.Workloads() {
+		for _, v := range binds(workload) {
+			addAbsoluteBind(p, workload, v)
+		}
+	}
+	var sources []*hostpath.Source
+	var queried []string
+	for _, s := range sortedValues(p.absolute) {
+		sources = append(sources, &s.Source)
+		if s.Chosen == nil && path.IsAbs(s.Host) {
+			queried = append(queried, s.Host)
+		}
+	}
+	hosts := p.deploy.Hosts(p.name, queried)
+	for i, d := range hostpath.Decide(sources, hosts) {
+		p.absolute[sources[i].Host].decision = d
+	}
+}
+
+func addAbsoluteBind(p *project, workload, v value) {
+	written := v.Get("source").Text()
+	if written == "" || isRelative(written) || template.Has(written) {
+		return
+	}
+	host := p.expand(written)
+	s := p.absolute[host]
+	if s == nil {
+		s = newAbsoluteSource(p, v)
+		if !path.IsAbs(host) && !s.OfClient { // a drive of Windows, which the validation rejects
+			return
+		}
+		p.absolute[host] = s
+	}
+	constraints, _ := constraint.ParseAll(readPlacement(p, workload).GetConstraints()) // validated with the service
+	s.Mounts = append(s.Mounts, hostpath.Mount{
+		Service: workload.Key(), ReadOnly: mountPoint(v).GetReadOnly(), Global: isGlobal(workload), Constraints: constraints,
+	})
+	switch create := v.Get("bind", "create_host_path"); {
+	case !create.IsSet() || s.Chosen != nil:
+	case get(create, flags.Bool):
+		s.Chosen = new(hostpath.Keep)
+	default:
+		s.MustExist = true
+	}
+	addDeployedState(p, s, workload, mountPoint(v))
+}
+
+func newAbsoluteSource(p *project, v value) *absoluteSource {
+	source := v.Get("source")
+	s := &absoluteSource{first: v, path: p.portablePath(source.Text(), v.Template()+source.Template())}
+	s.Host, s.Name = p.expand(source.Text()), projectvolume.Display(s.path)
+	s.OfClient = s.path != s.Host
+	s.Chosen = listedAction(p, s.Host)
+	return s
+}
+
+// listedAction returns the action for the nearest entry of the x-muster lists that covers a path, or nil.
+func listedAction(p *project, host string) (chosen *hostpath.Action) {
+	nearest := ""
+	for _, key := range pathLists {
+		for _, written := range p.Root().Get(extension, key).Texts() {
+			listed := p.expand(written)
+			covers := listed == host || key != "upload" && hostdata.Within(host, listed)
+			if !covers || len(listed) <= len(nearest) {
+				continue
+			}
+			nearest, chosen = listed, new(hostpath.Convert)
+			if key == "host" {
+				*chosen = hostpath.Keep
+			}
+		}
+	}
+	return chosen
+}
+
+// addDeployedState adds the stack's current treatment of a source, and of one of its targets.
+func addDeployedState(p *project, s *absoluteSource, workload value, at *clusterpb.Mount) {
+	deployed := p.deploy.Deployed(p.name)
+	for _, svc := range deployed.Objects.GetServices() {
+		s.IsBound = s.IsBound || slices.ContainsFunc(pod.Mounts(svc.GetSpec().GetTask()), hostdata.Dir{Source: s.Host}.IsSourceOf)
+		if svc.GetSpec().GetName() == p.serviceName(workload.Key()) && hostdata.Lists(svc.GetSpec(), omittedBindsLabel, at) {
+			s.Substitute = hostpath.Omit
+		}
+	}
+	if current := deployedBind(p, workload, at.GetTarget()); current != "" && path.Clean(current) != s.Host {
+		suffix := strings.TrimSuffix(path.Join("/", strings.TrimPrefix(s.path, projectvolume.Home)), "/")
+		s.Replaces, s.Moved = current, s.OfClient && strings.HasSuffix(current, suffix)
+	}
+	tree := deployedCopy(deployed, treeName(p.name, s.path))
+	s.IsStored = layout.IsStored(p.name, s.path, deployed, tree)
+	if tree != nil && !s.IsStored {
+		s.Substitute = hostpath.Convert
+	}
+}
+
+// reportAbsoluteBinds reports each decision once, at the first mount of its source.
+func reportAbsoluteBinds(p *project) {
+	for _, s := range p.absolute {
+		switch {
+		case s.decision.Action == hostpath.Reject:
+			s.first.Errorf("%s", s.decision.Message)
+		case s.decision.Message != "":
+			s.first.Warnf("%s", s.decision.Message)
+		}
+	}
+}
+
+// labelOmittedBinds sets [omittedBindsLabel].
+func labelOmittedBinds(p *project, s *clusterpb.ServiceSpec, workload value) {
+	var targets []string
+	for _, v := range binds(workload) {
+		if p.decisionOf(v).Action == hostpath.Omit {
+			targets = append(targets, mountPoint(v).GetTarget())
+		}
+	}
+	if len(targets) > 0 {
+		s.Labels[omittedBindsLabel] = strings.Join(targets, ",")
+	}
+}
+
+// isInferred reports whether a volume replaces an absolute source because no node has it.
+func (p *project) isInferred(volumePath string) bool {
+	return slices.ContainsFunc(sortedValues(p.absolute), func(s *absoluteSource) bool { return s.path == volumePath && s.decision.Inferred })
+}

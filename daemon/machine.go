@@ -64,11 +64,12 @@ func (r *runtime) machine(applied, named func(index uint64)) (*node.Machine, err
 		MeshSyncs: func() histogram.Counts { return ingress.SyncTimes(plane) },
 		DNSStats:  names.Stats,
 		DiskUsage: r.diskWatch.Usage,
+		Disks:     r.diskWatch.Disks,
 
 		Repositories:  r.repositories(),
 		ImageArchives: images.Archives{Store: r.images},
 
-		UsedPorts: connections.UsedPorts, RouteTraffic: routes.Traffic, AccessLog: accessLog(r.cfg),
+		UsedPorts: connections.UsedPorts, RouteTraffic: routes.Traffic, RouteTotals: routes.Totals, AccessLog: accessLog(r.cfg),
 
 		ListenForPods: kuberelay.Listen,
 		LostLogLines: func() uint64 {

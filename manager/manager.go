@@ -32,6 +32,7 @@ import (
 	"github.com/muster/muster/manager/control"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/manager/internal/findings"
+	"github.com/muster/muster/manager/internal/history"
 	"github.com/muster/muster/manager/internal/imagewatch"
 	"github.com/muster/muster/manager/internal/kubeapi"
 	"github.com/muster/muster/manager/internal/notify"
@@ -69,6 +70,7 @@ import (
 	oidcpb "github.com/muster/muster/proto/oidc/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
+	samplespb "github.com/muster/muster/proto/samples/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	upgradepb "github.com/muster/muster/proto/upgrade/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -303,6 +305,11 @@ func (m *Manager) Findings() whypb.FindingServiceServer { return m.findings }
 
 // Health returns the server of the cluster's health, which needs no leader.
 func (m *Manager) Health() quorumpb.HealthServiceServer { return m.findings }
+
+// History returns the server of the nodes' samples, which needs no leader.
+func (m *Manager) History() samplespb.HistoryServiceServer {
+	return &history.Server{State: m.cfg.Store.State, Events: m.cfg.Store.Events, Dial: m.cfg.Node}
+}
 
 // Suspect passes on a hint from gossip that a node is not responding.
 func (m *Manager) Suspect(nodeID string) { m.dispatcher.Suspect(nodeID) }

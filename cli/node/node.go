@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/samplecmd"
 	"github.com/muster/muster/cli/why"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -19,6 +20,7 @@ func New(env *command.Env) *cobra.Command {
 		newPromoteCommand(env),
 		newTasksCommand(env),
 		newRemoveCommand(env),
+		samplecmd.NewNodeCommand(env),
 		newUpdateCommand(env),
 		why.NewCommand(env, whypb.Kind_KIND_NODE),
 	)

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/samplecmd"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/service/autoscale"
@@ -39,6 +40,7 @@ func New(env *command.Env) *cobra.Command {
 		newRunCommand(env),
 		newRunsCommand(env),
 		newScaleCommand(env),
+		samplecmd.NewServiceCommand(env),
 		stats.NewTop(env),
 		newUpdateCommand(env),
 		newUpdateImageCommand(env),

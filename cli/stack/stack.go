@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/samplecmd"
 	"github.com/muster/muster/cli/why"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -44,6 +45,7 @@ func New(env *command.Env) *cobra.Command {
 		inProject(env, newRollbackCommand(env)),
 		newRunCommand(env),
 		inProject(env, newServicesCommand(env)),
+		inProject(env, samplecmd.NewStackCommand(env)),
 		inProject(env, diagnose),
 	)
 }

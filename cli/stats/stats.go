@@ -5,13 +5,17 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/samplecmd"
+	"github.com/muster/muster/cli/logprint"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/duration"
@@ -28,7 +32,9 @@ const (
 type options struct {
 	all, noStream, noTrunc bool
 	format                 string
-	since, step            time.Duration
+	// since selects the history of tasks, which lasts an hour. week has the flags for any other period.
+	since time.Duration
+	week  samplecmd.Options
 }
 
 // New returns the stats command.
@@ -40,7 +46,10 @@ func New(env *command.Env) *cobra.Command {
 		Long: `Show the resource usage of all tasks in the cluster, or of the specified services, nodes or tasks.
 
 A node that does not respond is skipped with a warning. "muster stats self" queries only
-this node, so it works on a worker and without a leader.`,
+this node, so it works on a worker and without a leader.
+
+--since with a duration of up to 1h shows the history of each task. Any other period of
+the last week shows the history of services, routes, disks and volumes.`,
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd.Context(), env, args) },
 	}
 	fs := cmd.Flags()
@@ -48,20 +57,33 @@ this node, so it works on a worker and without a leader.`,
 	flags.On(fs, &o.noStream, "no-stream", "", "print one table and exit")
 	flags.On(fs, &o.noTrunc, "no-trunc", "", "do not truncate output")
 	fs.StringVar(&o.format, "format", "", `output format: table, "table TEMPLATE", json, raw or a Go template`)
-	flags.Var(fs, "since", "", "print the usage history for this duration, up to 1h, and exit", historyDuration, flags.Into(&o.since))
-	flags.Default(flags.Var(fs, "step", "", "interval that each line of the history covers", historyDuration, flags.Into(&o.step)), usage.Period.String())
+	flags.Var(fs, "since", "", "print the history since a time (03:00) or for a duration (42m, 7d), and exit", sinceKind(env), func(s start) {
+		o.since, o.week.Since = s.window, s.at
+	})
+	flags.Var(fs, "until", "", "print the history before a time or a relative time, and exit", logprint.TimeKind(env), flags.Into(&o.week.Until))
+	flags.Var(fs, "step", "", "interval that each line of the history covers (default: 10s for tasks, or a line for each change)", flags.AtLeast(usage.Period), flags.Into(&o.week.Step))
 	return cmd
 }
 
-// historyDuration is the flag kind for a duration of stats history. It must be within a node's retention
-// period.
-var historyDuration = flags.Kind[time.Duration]{Name: "duration", Parse: func(s string) (time.Duration, error) {
-	d, err := duration.Parse(s)
-	if err != nil || d < usage.Period || d > usage.Retention {
-		return 0, errors.New("must be a duration from 10s to 1h")
-	}
-	return d, nil
-}}
+// start is the value of --since. window is set if it is a duration for which nodes keep the history of tasks.
+type start struct {
+	at     *timestamppb.Timestamp
+	window time.Duration
+}
+
+func sinceKind(env *command.Env) flags.Kind[start] {
+	return flags.Kind[start]{Name: "time", Parse: func(s string) (start, error) {
+		at, err := logprint.TimeKind(env).Parse(s)
+		switch d, notDuration := duration.Parse(s); {
+		case err != nil || notDuration != nil || d > usage.Retention:
+			return start{at: at}, err
+		case d < usage.Period:
+			return start{}, errors.New("must be a time, or a duration of at least 10s")
+		default:
+			return start{at, d}, nil
+		}
+	}}
+}
 
 func (o options) table() render.Table {
 	if o.since > 0 {
@@ -71,8 +93,15 @@ func (o options) table() render.Table {
 }
 
 func (o options) run(ctx context.Context, env *command.Env, args []string) error {
-	if o.step > 0 && o.since == 0 {
+	step := o.week.Step.AsDuration()
+	switch {
+	case o.week.Until != nil || o.week.Since != nil && o.since == 0:
+		o.week.Format = o.format
+		return showWeek(ctx, env, &o.week, args)
+	case step > 0 && o.since == 0:
 		return command.Misusef("--step requires --since")
+	case step > usage.Retention:
+		return command.Misusef("--step %s: must be from 10s to 1h for the history of tasks", step)
 	}
 	if err := o.table().Check(o.format); err != nil {
 		return err
@@ -81,7 +110,7 @@ func (o options) run(ctx context.Context, env *command.Env, args []string) error
 	if err != nil {
 		return err
 	}
-	q.ended, q.window, q.step = o.all, o.since, o.step
+	q.ended, q.window, q.step = o.all, o.since, step
 	first, err := q.first(ctx)
 	if err != nil {
 		return err
@@ -90,6 +119,9 @@ func (o options) run(ctx context.Context, env *command.Env, args []string) error
 		return o.stream(ctx, env, q, first)
 	}
 	defer first.warn(env, nil)
+	if o.since > 0 && o.format == "" {
+		defer fmt.Fprintln(env.Err, `The history of tasks starts when their node's daemon starts. Add "--until 0s" for the stored history of services, routes and disks.`)
+	}
 	if o.since > 0 {
 		return historyTable.Write(env.Out, o.format, historyRows(first.tasks, o.noTrunc))
 	}

@@ -5,6 +5,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/samplecmd"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -26,6 +27,7 @@ func New(env *command.Env) *cobra.Command {
 		newRestoreCommand(env),
 		newSnapshotCommand(env),
 		newStandbyCommand(env),
+		samplecmd.NewVolumeCommand(env),
 		newUnfenceCommand(env),
 		newUpdateCommand(env),
 	)

@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/ingress/traffic"
 	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/host/diskspace"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/api/service"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -94,7 +95,7 @@ type Config struct {
 	Local nodepb.LocalServiceServer
 	// Images resolves image references.
 	Images service.Images
-	// KeepStats samples task statistics every few seconds instead of only on demand.
+	// KeepStats samples task statistics every few seconds instead of only on demand, and records a week of samples.
 	KeepStats bool
 	// Metrics serves the node's metrics while it is a member; may be nil.
 	Metrics *metrics.Server
@@ -195,6 +196,8 @@ type Machine struct {
 	Proxy Proxy
 	// RouteTraffic returns the requests that Proxy has served in a recent window; may be nil.
 	RouteTraffic func(ctx context.Context, window time.Duration) ([]*routestatspb.RouteTraffic, error)
+	// RouteTotals returns the requests that Proxy has served since it started; may be nil.
+	RouteTotals func(ctx context.Context) ([]routestats.Total, error)
 	// AccessLog is the path of Proxy's access log; empty if it writes none.
 	AccessLog string
 	// TrustProxies passes the cluster's trusted proxies to Proxy; may be nil.
@@ -217,6 +220,8 @@ type Machine struct {
 	LostLogLines func() uint64
 	// DiskUsage returns the usage of the state directory's file system; may be nil.
 	DiskUsage func() diskspace.Usage
+	// Disks returns the usage of the node's file systems, by the state directory or another directory on each; may be nil.
+	Disks func() map[string]diskspace.Usage
 	// Volumes stores the node's volumes, which outlive tasks.
 	Volumes *volumes.Store
 	// Repositories stores the backups of Volumes and ImageArchives; nil if the node takes none.

@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/daemon/address"
 	"github.com/muster/muster/daemon/connect"
 	"github.com/muster/muster/daemon/internal/legacy"
+	"github.com/muster/muster/daemon/internal/samplelog"
 	"github.com/muster/muster/daemon/metrics"
 	"github.com/muster/muster/dispatcher/listen"
 	"github.com/muster/muster/dispatcher/mtls"
@@ -69,6 +70,7 @@ type member struct {
 	events, records *notes.Recorder
 
 	stats    *stats.Sampler
+	samples  *samplelog.Log
 	guard    *stateGuard
 	followUp examine.FollowUp
 
@@ -214,6 +216,7 @@ func (m *member) assembleWorker() (*state.DB, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	m.stats = stats.New(stats.Config{NodeName: m.node.cfg.Name, Tasks: m.worker.Observed, Meter: m.machine.Meter, Log: m.log.With("part", "stats")})
+	m.samples = m.newSampleLog()
 	m.inside = &inside.Server{Runtime: m.machine.Inside, Controllers: m.worker.Controllers, Record: m.events.Record, Log: m.log.With("part", "inside")}
 	return db, nil
 }
@@ -246,6 +249,7 @@ func (m *member) run(ctx context.Context) error {
 	g.Go(func() error { return m.diagnosisServer().RepeatProbes(gctx, m.passiveEvidence()) })
 	if m.node.cfg.KeepStats {
 		g.Go(func() error { return m.stats.Run(gctx) })
+		g.Go(func() error { return m.sampleRecorder().Run(gctx) })
 	}
 	if exporter := m.node.cfg.Metrics; exporter != nil {
 		g.Go(func() error { return exporter.Export(gctx, m.metricsSource()) })

@@ -36,6 +36,7 @@ func registerTargets(s grpc.ServiceRegistrar, m *member) {
 	upgradepb.RegisterProgramServiceServer(s, m.programServer())
 	containerspb.RegisterContainerServiceServer(s, m.containerServer())
 	statspb.RegisterStatsServiceServer(s, m.stats)
+	registerSamples(s, m)
 	nodepb.RegisterTraceServiceServer(s, examine.Tracer{Trace: m.machine.Trace, Names: m.machine.Names})
 	auditpb.RegisterAuditServiceServer(s, m.auditServer())
 	registerWhy(s, m, nodes)

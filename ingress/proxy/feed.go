@@ -19,6 +19,7 @@ import (
 
 	"github.com/muster/muster/ingress/proxy/internal/server"
 	"github.com/muster/muster/internal/route/locality"
+	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/sharded"
 	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
@@ -331,7 +332,7 @@ func (f *Feed) Responses(ctx context.Context, serviceID string) ([]*trafficpb.Sa
 }
 
 // call sends a request to the control socket. u is nil for a query.
-func call[T server.Status | server.Health | []string | []RouteStats | []*trafficpb.Sample | []*routestatspb.RouteTraffic](
+func call[T server.Status | server.Health | []string | []RouteStats | []routestats.Total | []*trafficpb.Sample | []*routestatspb.RouteTraffic](
 	ctx context.Context, client *http.Client, path string, u *server.Update,
 ) (result T, err error) {
 	var body []byte

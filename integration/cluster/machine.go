@@ -69,6 +69,7 @@ func (l *daemonRun) machine(applied, named func(index uint64)) (*node.Machine, e
 		ImageArchives: &l.images,
 
 		RouteTraffic: l.routeTraffic, AccessLog: AccessLog(n),
+		RouteTotals: n.Requests.totals, Disks: n.disks,
 	}, nil
 }
 

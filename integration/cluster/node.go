@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/daemon/node"
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/host/diskspace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/resource"
 	"github.com/muster/muster/proto/role"
@@ -57,6 +58,11 @@ type Node struct {
 
 	// RouteTraffic is the traffic that the node's proxy reports, for any window; nil for none.
 	RouteTraffic atomic.Pointer[[]*routestatspb.RouteTraffic]
+
+	// Requests are the counters of the node's proxy, which the node records with Config.KeepStats.
+	Requests Requests
+	// Disk is the usage of the node's disk in its samples; nil for 10 of 100 GiB.
+	Disk atomic.Pointer[diskspace.Usage]
 
 	diskDelay atomic.Int64 // a time.Duration
 	// ComparesVolumes is part of the description that the next daemon reports.

@@ -21,6 +21,7 @@ import (
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
+	samplespb "github.com/muster/muster/proto/samples/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
@@ -96,7 +97,7 @@ func (s *Scope) containerRequest(p access.Permission, request proto.Message) err
 	// image.
 	const debug = "a debug container"
 	switch r := request.(type) {
-	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest:
+	case *containerspb.ListContainersRequest, *containerspb.LocateContainerRequest, *statspb.ListStatsRequest, *samplespb.GetHistoryRequest:
 		return nil // the response is filtered
 	case *insidepb.ResizeSessionRequest, *insidepb.SignalSessionRequest:
 		return nil // the node accepts these requests only from the session's owner

@@ -18,6 +18,7 @@ import (
 	nodepb "github.com/muster/muster/proto/node/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
+	samplespb "github.com/muster/muster/proto/samples/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -87,13 +88,13 @@ func (s *Scope) filterObjects(response any) error {
 			return s.check(access.ReadService, serviceObject(svc))
 		}
 	case proto.Message:
-		filterFindings(f, r)
+		filterReports(f, r)
 		return s.filterVolumes(r)
 	}
 	return nil
 }
 
-func filterFindings(f filter, response proto.Message) {
+func filterReports(f filter, response proto.Message) {
 	switch r := response.(type) {
 	case *quorumpb.GetHealthResponse:
 		keep(&r.Problems, f.canReadProblem)
@@ -101,6 +102,8 @@ func filterFindings(f filter, response proto.Message) {
 		keep(&r.Findings, f.canReadFinding)
 	case *whypb.ListSilencesResponse:
 		keep(&r.Silences, f.canReadSilence)
+	case *samplespb.GetHistoryResponse:
+		keep(&r.Series, f.canReadSeries)
 	}
 }
 

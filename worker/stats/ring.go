@@ -12,6 +12,9 @@ import (
 // width is the number of values in a sample.
 const width = 13
 
+// The positions of some fields in point.values.
+const cpuIndex, memoryIndex = 0, 1
+
 // numbers returns the fields of a sample in the order of point.values.
 func numbers(s *statspb.Sample) [width]*uint64 {
 	return [...]*uint64{

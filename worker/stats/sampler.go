@@ -54,8 +54,9 @@ type Sampler struct {
 	cfg   Config
 	epoch time.Time // point times are relative to this
 
-	locked chan struct{} // guards tasks; see lock
+	locked chan struct{} // guards tasks and sums; see lock
 	tasks  map[string]*task
+	sums   sums
 }
 
 // New returns a sampler. Until Run is called, it measures only on request.
@@ -65,9 +66,12 @@ func New(cfg Config) *Sampler {
 
 // Run measures all tasks every usage.Period until ctx is done.
 func (s *Sampler) Run(ctx context.Context) error {
-	for {
+	for isFirst := true; ; isFirst = false {
 		if s.lock() {
 			s.refresh(&statspb.ListStatsRequest{})
+			if !isFirst { // a rate needs two measurements
+				s.sums.add(s.tasks)
+			}
 			s.unlock()
 		}
 		if !wait.Sleep(ctx, usage.Period-time.Since(s.epoch)%usage.Period) {

@@ -27,6 +27,10 @@ type task struct {
 	earlier point
 	// series is nil until a container was measured.
 	series *series
+	// summedCPU is the CPU time at the first point, or the last that went into the sampler's sums.
+	summedCPU uint64
+	// isStopped is true if no container was running at the last measurement.
+	isStopped bool
 	// logged is true once a measurement failure has been logged.
 	logged bool
 }
@@ -84,6 +88,7 @@ func (t *task) measure(m Meter, of *clusterpb.Task, status *clusterpb.TaskStatus
 			}
 		}
 	}
+	t.isStopped = running == nil
 	if running != nil && network.Instead(of.GetSpec()) == "" {
 		sample, err := m.Network(of, running.GetPid())
 		keep(networkPart, sample, err)
@@ -140,7 +145,7 @@ func (t *task) record(at time.Duration) {
 		}
 	}
 	if t.series == nil {
-		t.series = newSeries(sum)
+		t.series, t.summedCPU = newSeries(sum), sum.values[cpuIndex]
 	} else {
 		t.series.add(sum)
 	}

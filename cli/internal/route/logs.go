@@ -47,6 +47,9 @@ func newLogsCommand(env *command.Env) *cobra.Command {
 		Example: "  muster route logs --follow --status 5xx shop.example.org",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, hosts []string) error {
+			if c.follow && c.request.GetUntil() != nil {
+				return command.Misusef("--until cannot be combined with --follow")
+			}
 			c.request.Hosts = hosts
 			if !cmd.Flags().Changed("tail") && c.request.GetSince() == nil {
 				c.request.Tail = new(uint32(defaultTail))
@@ -61,6 +64,7 @@ func newLogsCommand(env *command.Env) *cobra.Command {
 	fs.StringVar(&c.format, "format", "", "output format: json or a Go template")
 	flags.Repeatable(flags.Var(fs, "service", "", "show only the requests to a service", service, flags.Append(&c.request.Services)))
 	flags.Var(fs, "since", "", "show requests since a timestamp (2026-01-02T15:04:05Z) or a relative time (42m)", logprint.TimeKind(env), flags.Into(&c.request.Since))
+	flags.Var(fs, "until", "", "show requests before a timestamp or a relative time", logprint.TimeKind(env), flags.Into(&c.request.Until))
 	flags.Repeatable(flags.Var(fs, "status", "", `show only a status (502), a class (5xx) or "canceled"`, status, flags.Append(&c.request.Statuses)))
 	flags.Var(fs, "tail", "n", `number of requests to show from the end, up to 1000, or "all" (default 100, or all with --since)`,
 		flags.Kind[*uint32]{Name: "lines", Parse: parseTail}, flags.Into(&c.request.Tail))

@@ -11,15 +11,18 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/samplecmd"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/api/samples"
 	"github.com/muster/muster/internal/duration"
 	"github.com/muster/muster/internal/route/routeopt"
 	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/text"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
+	samplespb "github.com/muster/muster/proto/samples/v1"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -40,9 +43,11 @@ func newStatsCommand(env *command.Env) *cobra.Command {
 		},
 		Rows: noun.Each(statsRow),
 	}.Command(env, &cobra.Command{
-		Use:     "stats [OPTIONS] [HOST...]",
-		Short:   "Show the recent requests, errors and latency of routes",
-		Example: "  muster route stats --window 1m shop.example.org",
+		Use:   "stats [OPTIONS] [HOST...]",
+		Short: "Show the requests, errors and latency of routes",
+		Long: `Show the requests, errors and latency of routes: their sum for a recent window, or with
+--since or --until their history in any period of the last week.`,
+		Example: "  muster route stats --window 1m shop.example.org\n  muster route stats --since 03:00 shop.example.org",
 		Args:    cobra.ArbitraryArgs,
 	})
 	window := flags.Kind[*durationpb.Duration]{Name: "duration", Parse: func(s string) (*durationpb.Duration, error) {
@@ -53,7 +58,24 @@ func newStatsCommand(env *command.Env) *cobra.Command {
 		return durationpb.New(d), nil
 	}}
 	flags.Default(flags.Var(cmd.Flags(), "window", "", "time span to cover, from 10s to 1h", window, flags.Into(&request.Window)), "5m")
+	addHistory(env, cmd)
 	return cmd
+}
+
+// addHistory adds the flags that show a period instead of a window.
+func addHistory(env *command.Env, cmd *cobra.Command) {
+	o, showWindow := new(samplecmd.Options), cmd.RunE
+	o.AddFlags(env, cmd.Flags())
+	cmd.RunE = func(cmd *cobra.Command, hosts []string) error {
+		switch {
+		case !o.IsSet():
+			return showWindow(cmd, hosts)
+		case cmd.Flags().Changed("window"):
+			return command.Misusef("--window cannot be combined with --since, --until or --step")
+		}
+		o.Format = cmd.Flag("format").Value.String()
+		return o.Show(cmd.Context(), env, &samplespb.Selector{Kinds: []samplespb.Kind{samples.Route}, Hosts: hosts}, nil)
+	}
 }
 
 // onHosts returns the routes of the given hosts, or all routes if there are no hosts.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/bits"
+	"slices"
 	"sync"
 	"time"
 
@@ -124,6 +125,19 @@ func (w *Watch) Pressure(context.Context) error {
 
 // Usage returns the usage of the state directory's file system.
 func (w *Watch) Usage() diskspace.Usage { return w.disk(w.cfg.Dirs[0]).usage }
+
+// Disks returns the usage of each file system, by the first of the watched directories on it. Unlike the other methods,
+// it accesses the disks.
+func (w *Watch) Disks() map[string]diskspace.Usage {
+	disks := make(map[string]diskspace.Usage)
+	for i, dir := range w.cfg.Dirs {
+		isRepeated := slices.ContainsFunc(w.cfg.Dirs[:i], func(other string) bool { return diskspace.OnSameDevice(dir, other) })
+		if u := w.disk(dir).usage; u.Size > 0 && !isRepeated {
+			disks[dir] = u
+		}
+	}
+	return disks
+}
 
 // Spare returns the number of bytes that optional data may take in CacheDir, well before the disk is nearly full.
 func (w *Watch) Spare() int64 { return w.disk(w.cfg.CacheDir).spare }

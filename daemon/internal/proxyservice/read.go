@@ -53,6 +53,20 @@ func (l *accessLog) search(since time.Time) int64 {
 	}))
 }
 
+// endAt returns the offset after the last entry that is not after a time.
+func (l *accessLog) endAt(until time.Time) int64 {
+	end := l.search(until.Add(1))
+	if end == 0 {
+		return 0
+	}
+	// search may return an offset inside that entry's line.
+	_ = l.scan(end-1, func(_ []byte, next int64) bool { // the read that follows reports an error
+		end = next
+		return false
+	})
+	return end
+}
+
 // readNext returns a page of the matching entries from an offset on.
 func (l *accessLog) readNext(filter *routestatspb.ReadAccessLogRequest, start int64, limit int) (*routestatspb.ReadAccessLogResponse, error) {
 	resp, end := &routestatspb.ReadAccessLogResponse{Start: l.cursorAt(start)}, start

@@ -49,6 +49,9 @@ func (s Server) ReadAccessLog(ctx context.Context, r *routestatspb.ReadAccessLog
 	if r.GetCursor() == nil && r.GetSince() != nil {
 		start = log.search(r.GetSince().AsTime())
 	}
+	if r.GetUntil() != nil {
+		log.size = max(start, log.endAt(r.GetUntil().AsTime()))
+	}
 	if r.Tail != nil {
 		return log.readLast(ctx, r, start, min(int(r.GetTail()), routestats.MaxEntries))
 	}

@@ -63,6 +63,8 @@ func TestSelectsEntriesFromBothFiles(t *testing.T) {
 		"1 2 more":            {Limit: 2},
 		"9000 9001 9002":      {Tail: new(uint32(3))},
 		"9001 9002":           {Tail: new(uint32(5)), Since: second(9001)},
+		"7499 7500":           {Since: second(7499), Until: second(7500)},
+		"7501 7502":           {Tail: new(uint32(2)), Until: second(7502)},
 		"7500 7501 more":      {Since: second(7500), Limit: 2},
 		"7000 8000 9000":      {Statuses: []string{"404", "5xx"}, Since: second(6001)},
 		"8000 9000":           {Services: map[string]*timestamppb.Timestamp{"bank": second(7001)}},

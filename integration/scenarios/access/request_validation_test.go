@@ -133,6 +133,13 @@ var optional = map[string]string{
 	"ReadRouteLogsRequest.since":    "no earliest time",
 	"ReadRouteLogsRequest.cursors":  "the first page",
 	"ReadAccessLogRequest.since":    "no earliest time",
+	"ReadAccessLogRequest.until":    "no latest time",
+	"ReadRouteLogsRequest.until":    "no latest time",
+	"GetHistoryRequest.since":       "an hour before until",
+	"GetHistoryRequest.until":       "now",
+	"GetHistoryRequest.step":        "at most 720 steps",
+	"GetHistoryRequest.selector":    "all subjects",
+	"ReadSamplesRequest.selector":   "all subjects",
 	"ReadAccessLogRequest.services": "all entries",
 	"ReadAccessLogRequest.cursor":   "the first page",
 

@@ -45,6 +45,12 @@ func Name(host, path string, isExact bool) string {
 // Errors returns the number of failed requests, including those that found no ready task.
 func Errors(o *routestatspb.Outcomes) uint64 { return o.GetFailed() + o.GetUnavailable() }
 
+// ErrorShare returns the share of errors among the requests that depended on the tasks, from 0 to 1.
+func ErrorShare(c *routestatspb.Counts) float64 {
+	failed := Errors(c.GetOutcomes())
+	return float64(failed) / float64(max(1, failed+c.GetOutcomes().GetServed()))
+}
+
 // Summary is the text form of a route's counts. Without requests, the latencies are "-".
 type Summary struct {
 	Requests, Rate, ClientErrors, Errors, ErrorPercent string
@@ -62,15 +68,32 @@ func Summarize(c *routestatspb.Counts) Summary {
 	return Summary{
 		Requests: strconv.FormatUint(c.GetRequests(), 10), Rate: fmt.Sprintf("%.2f/s", c.GetRequestsPerSecond()),
 		ClientErrors: strconv.FormatUint(clientErrors, 10), Errors: strconv.FormatUint(failed, 10),
-		ErrorPercent: fmt.Sprintf("%.1f%%", 100*float64(failed)/float64(max(1, failed+c.GetOutcomes().GetServed()))),
+		ErrorPercent: fmt.Sprintf("%.1f%%", 100*ErrorShare(c)),
 		P50:          quantile(c, 0.5), P95: quantile(c, 0.95), P99: quantile(c, 0.99),
 	}
 }
 
-// quantile estimates a latency by interpolating within its bucket.
 func quantile(c *routestatspb.Counts, q float64) string {
-	if c.GetRequests() == 0 {
+	switch d, isBounded := estimate(c, q); {
+	case c.GetRequests() == 0:
 		return "-"
+	case isBounded:
+		return Latency(d)
+	default:
+		return ">" + Latency(d)
+	}
+}
+
+// Quantile estimates a latency. It is 0 without requests, and at most the last bound of the histogram.
+func Quantile(c *routestatspb.Counts, q float64) time.Duration {
+	d, _ := estimate(c, q)
+	return d
+}
+
+// estimate interpolates a latency within its bucket. isBounded is false if it exceeds the last bucket.
+func estimate(c *routestatspb.Counts, q float64) (d time.Duration, isBounded bool) {
+	if c.GetRequests() == 0 {
+		return 0, true
 	}
 	var (
 		rank, below = q * float64(c.GetRequests()), 0.0
@@ -79,11 +102,11 @@ func quantile(c *routestatspb.Counts, q float64) string {
 	for i, n := range c.GetDurations() {
 		atMost, upper := float64(n), histogram.Bound(i)
 		if atMost >= rank {
-			return Latency(lower + time.Duration(float64(upper-lower)*(rank-below)/(atMost-below)))
+			return lower + time.Duration(float64(upper-lower)*(rank-below)/(atMost-below)), true
 		}
 		below, lower = atMost, upper
 	}
-	return ">" + Latency(lower)
+	return lower, false
 }
 
 // Latency formats the duration of a request without insignificant digits.

@@ -59,7 +59,7 @@ func (s *StatsServer) ReadRouteLogs(ctx context.Context, r *routestatspb.ReadRou
 	if err := checkLogsRequest(r); err != nil {
 		return nil, err
 	}
-	st, request := s.Store.State(), &routestatspb.ReadAccessLogRequest{Statuses: r.GetStatuses(), Since: r.GetSince(), Tail: r.Tail}
+	st, request := s.Store.State(), &routestatspb.ReadAccessLogRequest{Statuses: r.GetStatuses(), Since: r.GetSince(), Until: r.GetUntil(), Tail: r.Tail}
 	for _, host := range r.GetHosts() {
 		request.Hosts = append(request.Hosts, strings.ToLower(strings.TrimSuffix(host, ".")))
 	}

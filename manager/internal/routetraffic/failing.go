@@ -75,7 +75,7 @@ func (t Traffic) FailingTasks(r *clusterpb.HostRoute) (ids []string) {
 		if o.GetFailed() >= minTaskRequests && o.GetFailed() > o.GetServed() {
 			ids = append(ids, id)
 		} else {
-			others = addOutcomes(others, o)
+			others = routestats.AddOutcomes(others, o)
 		}
 	}
 	if others.GetServed() < max(minTaskRequests, minServedPerError*others.GetFailed()) {

@@ -47,7 +47,8 @@ func (nodes *Nodes) ReadLogs(
 		// An entry of another service would bypass the caller's scope.
 		page.Entries = slices.DeleteFunc(page.GetEntries(), func(e *routestatspb.AccessLogEntry) bool {
 			_, isSelected := request.GetServices()[e.GetService()]
-			return len(request.GetServices()) > 0 && !isSelected
+			isLate := request.GetUntil() != nil && e.GetAt().AsTime().After(request.GetUntil().AsTime()) // from an older node
+			return len(request.GetServices()) > 0 && !isSelected || isLate
 		})
 		for _, e := range page.GetEntries() {
 			e.NodeName = lifecycle.NodeName(n)

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/histogram"
 	"github.com/muster/muster/internal/route/routestats"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
@@ -111,7 +110,6 @@ func (t Traffic) addHistory(r *routestatspb.RouteTraffic) {
 }
 
 func (t Traffic) add(r *routestatspb.RouteTraffic) {
-	const statusClasses = 6
 	t.addHistory(r)
 	if r.GetHistory() != nil && r.GetCounts() == nil { // it has no recent requests
 		return
@@ -120,38 +118,18 @@ func (t Traffic) add(r *routestatspb.RouteTraffic) {
 	if isServing(r) {
 		t.served[routestats.Name(key.host, key.path, key.exact)] = true
 	}
-	sum, a, b := t.routes[key], t.routes[key].GetCounts(), r.GetCounts()
+	sum := t.routes[key]
+	counts := cmp.Or(sum.GetCounts(), new(routestatspb.Counts))
+	routestats.Add(counts, r.GetCounts())
 	tasks := sum.GetTasks()
 	if tasks == nil {
 		tasks = make(map[string]*routestatspb.Outcomes)
 	}
 	for id, o := range r.GetTasks() {
-		tasks[id] = addOutcomes(tasks[id], o)
+		tasks[id] = routestats.AddOutcomes(tasks[id], o)
 	}
 	t.routes[key] = &routestatspb.RouteTraffic{
-		Tasks:  tasks,
-		Recent: addOutcomes(sum.GetRecent(), r.GetRecent()), Latest: addOutcomes(sum.GetLatest(), r.GetLatest()),
-		Counts: &routestatspb.Counts{
-			Requests: a.GetRequests() + b.GetRequests(), RequestsPerSecond: a.GetRequestsPerSecond() + b.GetRequestsPerSecond(),
-			Outcomes:  addOutcomes(a.GetOutcomes(), b.GetOutcomes()),
-			Responses: addLists(statusClasses, a.GetResponses(), b.GetResponses()), Durations: addLists(histogram.Buckets, a.GetDurations(), b.GetDurations()),
-		},
+		Tasks: tasks, Counts: counts,
+		Recent: routestats.AddOutcomes(sum.GetRecent(), r.GetRecent()), Latest: routestats.AddOutcomes(sum.GetLatest(), r.GetLatest()),
 	}
-}
-
-func addOutcomes(a, b *routestatspb.Outcomes) *routestatspb.Outcomes {
-	return &routestatspb.Outcomes{
-		Served: a.GetServed() + b.GetServed(), Failed: a.GetFailed() + b.GetFailed(),
-		Unavailable: a.GetUnavailable() + b.GetUnavailable(), Maintenance: a.GetMaintenance() + b.GetMaintenance(),
-	}
-}
-
-// addLists returns the sums of the first n elements. A node may send lists of any length.
-func addLists(n int, a, b []uint64) []uint64 {
-	sum := make([]uint64, n)
-	copy(sum, a)
-	for i := range min(n, len(b)) {
-		sum[i] += b[i]
-	}
-	return sum
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/route/apitunnel"
+	"github.com/muster/muster/internal/route/routestats"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 	trafficpb "github.com/muster/muster/proto/traffic/v1"
@@ -39,11 +40,12 @@ func (c *control) routes() http.Handler {
 	mux.Handle(PathTraffic, c.history)
 	mux.HandleFunc(PathWaiting, func(w http.ResponseWriter, r *http.Request) { respond(w, c.handler.waiting.next(r.Context())) })
 	mux.HandleFunc(PathStats, func(w http.ResponseWriter, _ *http.Request) { respond(w, c.handler.table.Load().stats()) })
+	mux.HandleFunc(PathTotals, func(w http.ResponseWriter, _ *http.Request) { respond(w, c.handler.table.Load().routeTotals()) })
 	mux.HandleFunc(PathSamples, func(w http.ResponseWriter, r *http.Request) { respond(w, c.handler.samples.of(r.URL.RawQuery)) })
 	return mux
 }
 
-func respond[T Status | Health | []string | []RouteStats | []*trafficpb.Sample | []*routestatspb.RouteTraffic](w http.ResponseWriter, body T) {
+func respond[T Status | Health | []string | []RouteStats | []routestats.Total | []*trafficpb.Sample | []*routestatspb.RouteTraffic](w http.ResponseWriter, body T) {
 	_ = json.NewEncoder(w).Encode(body) //nolint:errchkjson // the daemon repeats a request that got no response
 }
 

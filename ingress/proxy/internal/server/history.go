@@ -126,6 +126,21 @@ func (h *history) traffic(window time.Duration) (all []*routestatspb.RouteTraffi
 	return all
 }
 
+// routeTotals returns the counts of the routes that have had a request.
+func (t *table) routeTotals() (all []routestats.Total) {
+	for name, host := range t.hosts.All() {
+		for _, r := range host.routes {
+			if now := r.totals(0); now.duration.Count > 0 {
+				all = append(all, routestats.Total{
+					Host: name, Path: r.path, Exact: r.exact, OwnerID: r.serviceID, Owner: r.service,
+					Age: time.Since(r.createdAt), Counts: now.countsSince(totals{}),
+				})
+			}
+		}
+	}
+	return all
+}
+
 func (t totals) countsSince(before totals) *routestatspb.Counts {
 	c := &routestatspb.Counts{Requests: t.duration.Count - before.duration.Count, Outcomes: t.outcomesSince(before)}
 	for i, n := range t.responses {

@@ -50,6 +50,7 @@ type route struct {
 
 // counters are the mutable part of a route. All versions of the route share them.
 type counters struct {
+	createdAt time.Time
 	turns     [locality.MaxTiers]atomic.Uint32 // the position of each tier's round robin
 	responses [6]atomic.Uint64
 	bytes     atomic.Uint64
@@ -72,7 +73,7 @@ func newRoute(m *dispatchpb.MeshRoute, previous *route, self locality.Node) *rou
 	}
 	earlier := make(map[backendKey]*backend)
 	if previous == nil {
-		r.counters = &counters{requests: requesthistory.New()}
+		r.counters = &counters{createdAt: time.Now(), requests: requesthistory.New()}
 	} else {
 		r.counters = previous.counters
 		for _, b := range previous.backends {

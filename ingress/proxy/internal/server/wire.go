@@ -17,6 +17,8 @@ const (
 	PathSamples = "/samples"
 	// PathTraffic returns a list of routestats.v1.RouteTraffic for the duration in the parameter "window".
 	PathTraffic = "/traffic"
+	// PathTotals returns the routestats.Total of all routes that have had a request.
+	PathTotals = "/totals"
 	// PathHealth returns a Health.
 	PathHealth = "/health"
 	// ParamWithdrawn of PathHealth, if present, is "true" or "false" and decides the response of the health URL.

@@ -28,7 +28,7 @@ func (i *Inventory) FetchFile(ctx context.Context, r *dispatchpb.FetchFileReques
 		return nil, fmt.Errorf("identify node: %w", err)
 	}
 	st := i.Store.State()
-	f, _ := st.File(r.GetFileId())
+	f := state.FileRecord(st, r.GetFileId())
 	for t := range i.tasksOn(st, nodeID) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
 			continue

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/manager/internal/joinexpiry"
 	"github.com/muster/muster/manager/internal/quarantine"
 	"github.com/muster/muster/manager/internal/release"
+	"github.com/muster/muster/manager/internal/removedfiles"
 	"github.com/muster/muster/manager/internal/silences"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/trafficcheck"
@@ -60,6 +61,7 @@ func controllers(s *state.State, grants *grant.Ledger, freed *quarantine.Tracker
 		standby.Controller(),                     // orders nodes to keep standbys of volumes
 		reaper.Controller(),                      // deletes old task history
 		stacks.Controller(),                      // removes objects that stacks no longer need
+		removedfiles.Controller(),                // deletes removed secrets and configs that nothing needs
 		membership.Controller(time.Now()),        // removes nodes that joined and never connected
 		joinexpiry.Controller(),                  // deletes expired and used join tokens
 		silences.Controller(),                    // deletes the silences that have ended

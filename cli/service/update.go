@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
@@ -180,6 +181,7 @@ func resolveNetworkNames(ctx context.Context, networks controlpb.NetworkServiceC
 // updateRequest builds the request by applying the flags to the service's existing spec.
 func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Service, opts updateOptions) (*controlpb.UpdateServiceRequest, error) {
 	s := proto.CloneOf(before.GetSpec())
+	kept := filesOf(s)
 	opts.edits.Apply(s)
 	if err := opts.edits.Missing(); err != nil {
 		return nil, err
@@ -209,7 +211,17 @@ func updateRequest(ctx context.Context, env *command.Env, before *clusterpb.Serv
 		KeepImageVolumes: opts.keepVolumes,
 		Plan:             opts.plan,
 		Force:            opts.force,
+		// An edit creates new references, even if they equal the old ones.
+		AddedFiles: slices.DeleteFunc(filesOf(s), func(ref *clusterpb.FileReference) bool { return slices.Contains(kept, ref) }),
 	}, nil
+}
+
+// filesOf returns the references to secrets and configs of all containers.
+func filesOf(s *clusterpb.ServiceSpec) (refs []*clusterpb.FileReference) {
+	for _, c := range s.GetTask().GetContainers() {
+		refs = append(refs, c.GetFiles()...)
+	}
+	return refs
 }
 
 // getService reads a service; wantVersion is the version it must have, or 0.

@@ -62,7 +62,7 @@ func testCarriers(st *state.State, ref state.Ref) []*clusterpb.VolumeSpec {
 func (s *Scope) backupTest(pattern string) error {
 	err := checkEach(mounters(s.st, pattern), func(m mounter) error {
 		o := serviceObject(m.service)
-		return cmp.Or(s.check(access.ExecService, o), s.checkCode(o, m.task, m.task))
+		return cmp.Or(s.check(access.ExecService, o), s.checkCode(o, m.task, m.task, claims.Files(s.st, m.service)...))
 	})
 	if err != nil { // its text could name another team's objects
 		return fmt.Errorf("the backup test of volume %s needs the permission to execute commands in every service that mounts it: %w",

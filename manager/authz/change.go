@@ -129,8 +129,8 @@ func (d diff) service(serviceID string) error {
 	case err != nil:
 		return err
 	case !runsSameCode(old, next) && !restartsWorkload(d, old, next):
-		return cmp.Or(d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask()), d.after.checkFallback(next), d.after.fallbackReferences(old, next),
-			d.after.checkRelease(next))
+		return cmp.Or(d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask(), next.GetFiles()...), d.after.checkFallback(next),
+			d.after.fallbackReferences(old, next), d.after.checkRelease(next))
 	case startsTasks(old, next):
 		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), d.after.checkNewRun(old, next))
 	}

@@ -25,7 +25,8 @@ import (
 // checkCode checks that the user may choose the code that runs in the tasks of service o. Such a user
 // gains the tasks' privileges, secrets, configs and volumes. The "was" argument is the current spec, or nil. Networks
 // that are already in the current spec are not checked again, so that an admin can share a network with the service.
-func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error {
+// files are the revisions that next has been resolved to, if any.
+func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec, files ...*clusterpb.ResolvedFile) error {
 	if err := s.adminOnly(o, cmp.Or(s.unheldPrivilege(o, was), s.unheldPrivilege(o, next))); err != nil {
 		return err
 	}
@@ -37,7 +38,7 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec) error 
 			return s.network(access.UseNetwork, a.GetNetwork())
 		}),
 		checkEach(next.GetContainers(), func(c *clusterpb.ContainerSpec) error {
-			return checkEach(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.file(access.UseFile, f.GetKind(), f.GetName()) })
+			return checkEach(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.mountedFile(f, files) })
 		}),
 		checkEach(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, contains(claims.Volumes(o.Name, was), v)) }),
 		s.checkAntiAffinities(o, was, next),

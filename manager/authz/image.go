@@ -82,7 +82,7 @@ func (s *Scope) image(p access.Permission, name string) error {
 
 func (s *Scope) mayChooseCode(svc *clusterpb.Service, t *clusterpb.TaskSpec) bool {
 	o := serviceObject(svc)
-	return access.Allows(s.user, access.UpdateService, o) && s.checkCode(o, t, t) == nil
+	return access.Allows(s.user, access.UpdateService, o) && s.checkCode(o, t, t, claims.Files(s.st, svc)...) == nil
 }
 
 func usesRepository(t *clusterpb.TaskSpec, repository string) bool {

@@ -192,8 +192,7 @@ func (f filter) canReadContainer(c *containerspb.Container) bool {
 }
 
 func (f filter) canReadService(serviceID string) bool {
-	svc, _ := f.st.Service(serviceID) // a deleted service is in no scope
-	return f.canRead(serviceObject(svc))
+	return f.canRead(serviceObjectByID(f.st, serviceID))
 }
 
 // fileView filters a view and returns its access object.

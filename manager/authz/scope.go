@@ -3,6 +3,7 @@ package authz
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
@@ -99,7 +100,7 @@ func (s *Scope) serviceCode(ref string) error {
 	if err != nil {
 		return err
 	}
-	return s.checkCode(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask())
+	return s.checkCode(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetSpec().GetTask(), svc.GetFiles()...)
 }
 
 func (s *Scope) task(p access.Permission, ref string) error {
@@ -122,7 +123,7 @@ func (s *Scope) container(p access.Permission, containerID string) error {
 	}
 	// Check the task and not its service, because the task may have an older spec or a manually
 	// connected network.
-	return cmp.Or(s.checkCode(o, t.GetSpec(), t.GetSpec()), checkEach(t.GetAttachments(), func(a *clusterpb.Attachment) error {
+	return cmp.Or(s.checkCode(o, t.GetSpec(), t.GetSpec(), t.GetFiles()...), checkEach(t.GetAttachments(), func(a *clusterpb.Attachment) error {
 		n, _ := s.st.Network(a.GetNetworkId())
 		if isCommon(n) {
 			return nil // this network is shared by all users
@@ -157,6 +158,21 @@ func (s *Scope) file(p access.Permission, kind clusterpb.FileKind, ref string) e
 	return s.adminOnly(fileObject(f), clusterCredential(s.st, f))
 }
 
+// mountedFile checks that the user may use each secret or config that a reference means, given the revisions that it has
+// been resolved to. A removed one has kept its labels, and its name may belong to another object.
+func (s *Scope) mountedFile(ref *clusterpb.FileReference, resolved []*clusterpb.ResolvedFile) error {
+	resolved = slices.DeleteFunc(slices.Clone(resolved), func(r *clusterpb.ResolvedFile) bool { return file.Name(r) != file.Name(ref) })
+	if len(resolved) == 0 {
+		return s.file(access.UseFile, ref.GetKind(), ref.GetName())
+	}
+	return checkEach(resolved, func(r *clusterpb.ResolvedFile) error {
+		if f := state.FileRecord(s.st, r.GetFileId()); f.GetRemoved() {
+			return s.check(access.UseFile, fileObject(f))
+		}
+		return s.file(access.UseFile, ref.GetKind(), ref.GetName())
+	})
+}
+
 func (s *Scope) volume(p access.Permission, name string) error {
 	v := volumeapi.Named(s.st, name)
 	if v == nil {
@@ -188,7 +204,25 @@ func taskObject(st *state.State, t *clusterpb.Task) access.Object {
 	if svc, ok := st.Service(t.GetServiceId()); ok {
 		return serviceObject(svc)
 	}
-	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: t.GetServiceLabels()}
+	labels := t.GetServiceLabels() // all that a task has before state format 7
+	if removed := t.GetRemovedService(); removed != nil {
+		labels = removed.GetLabels()
+	}
+	return access.Object{Kind: event.Service, Name: t.GetServiceName(), Labels: labels}
+}
+
+// serviceObjectByID returns the access object of a service. A removed service stays in its scope while it has tasks, and
+// is in no scope afterwards.
+func serviceObjectByID(st *state.State, serviceID string) access.Object {
+	svc, exists := st.Service(serviceID)
+	if !exists {
+		for t := range st.TasksOf(serviceID) {
+			if t.GetRemovedService() != nil {
+				return taskObject(st, t)
+			}
+		}
+	}
+	return serviceObject(svc)
 }
 
 // checkEach calls check for all items and returns one error. PermissionDenied takes precedence, because

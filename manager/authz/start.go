@@ -50,8 +50,8 @@ func (s *Scope) fallbackReferences(old, next *clusterpb.Service) error {
 		case o.Kind == event.Network:
 			return s.network(access.UseNetwork, o.Name)
 		case o.Kind == event.Secret:
-			return s.file(access.UseFile, file.Secret, o.Name)
+			return s.mountedFile(&clusterpb.FileReference{Kind: file.Secret, Name: o.Name}, rollout.Retreat(next).GetFiles())
 		}
-		return s.file(access.UseFile, file.Config, o.Name)
+		return s.mountedFile(&clusterpb.FileReference{Kind: file.Config, Name: o.Name}, rollout.Retreat(next).GetFiles())
 	}))
 }

@@ -89,6 +89,11 @@ func Resolved(list []*clusterpb.ResolvedFile, ref *clusterpb.FileReference) *clu
 	return list[i]
 }
 
+// Reference returns a reference with the kind and the name of a revision.
+func Reference(r *clusterpb.ResolvedFile) *clusterpb.FileReference {
+	return &clusterpb.FileReference{Kind: r.GetKind(), Name: r.GetName()}
+}
+
 // Same reports whether both lists have the same revisions, in any order.
 func Same(a, b []*clusterpb.ResolvedFile) bool {
 	return len(a) == len(b) && !slices.ContainsFunc(a, func(r *clusterpb.ResolvedFile) bool { return !Has(b, r.GetFileId(), r.GetRevision()) })

@@ -19,7 +19,10 @@ import (
 	"github.com/muster/muster/proto/volume"
 )
 
-const fileByName = 0
+const (
+	fileByName = iota // omits removed secrets and configs
+	fileRemoved
+)
 
 // KindFile is the kind of secrets and configs. KindFileContent is the kind of their content.
 const (
@@ -32,7 +35,18 @@ func fileKind() *kind[*clusterpb.File] {
 		name: KindFile,
 		key:  (*clusterpb.File).GetId,
 		indexes: []func(*clusterpb.File) []string{
-			fileByName: func(f *clusterpb.File) []string { return []string{file.Name(f.GetSpec())} },
+			fileByName: func(f *clusterpb.File) []string {
+				if f.GetRemoved() {
+					return nil
+				}
+				return []string{file.Name(f.GetSpec())}
+			},
+			fileRemoved: func(f *clusterpb.File) []string {
+				if !f.GetRemoved() {
+					return nil
+				}
+				return []string{""}
+			},
 		},
 		item: func(f *clusterpb.File) *raftpb.SnapshotItem {
 			return &raftpb.SnapshotItem{Kind: &raftpb.SnapshotItem_File{File: f}}
@@ -56,8 +70,13 @@ func fileContentKind() *kind[*clusterpb.FileContent] {
 // contentID returns the key of a revision's content.
 func contentID(fileID string, revision uint64) string { return fmt.Sprintf("%s.%d", fileID, revision) }
 
-// File returns the secret or config with that id.
-func (o *objects) File(id string) (*clusterpb.File, bool) { return o.files.get(id) }
+// File returns the secret or config with that id. Like the other queries, it omits one that is marked as removed.
+func (o *objects) File(id string) (*clusterpb.File, bool) {
+	if f, ok := o.files.get(id); ok && !f.GetRemoved() {
+		return f, true
+	}
+	return nil, false
+}
 
 // FileByName returns the secret or config with that name.
 func (o *objects) FileByName(kind clusterpb.FileKind, name string) (*clusterpb.File, bool) {
@@ -71,7 +90,7 @@ func (o *objects) FileByName(kind clusterpb.FileKind, name string) (*clusterpb.F
 func (o *objects) Files(kind clusterpb.FileKind) iter.Seq[*clusterpb.File] {
 	return func(yield func(*clusterpb.File) bool) {
 		for f := range o.files.all() {
-			if f.GetSpec().GetKind() == kind && !yield(f) {
+			if f.GetSpec().GetKind() == kind && !f.GetRemoved() && !yield(f) {
 				return
 			}
 		}
@@ -129,18 +148,19 @@ func (o *objects) TasksWith(fileID string) iter.Seq[*clusterpb.Task] {
 
 // resolveFiles selects the revision that new tasks get, for each secret or config in the new spec. The first choice is
 // the revision that the change requests, and the second choice is the revision that the service already used. The
-// current revision is used if neither choice is set, or if the selected revision has been removed.
+// current revision is used if neither choice is set, or if the selected revision has been deleted.
 func (o *objects) resolveFiles(old *clusterpb.Service, next *raftpb.PutService) (resolved []*clusterpb.ResolvedFile, err error) {
+	choices := slices.Concat(next.GetFiles(), old.GetFiles())
 	for _, c := range next.GetSpec().GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
 			if file.Resolved(resolved, ref) != nil {
 				continue
 			}
-			f, ok := o.FileByName(ref.GetKind(), ref.GetName())
+			f, ok := o.fileFor(choices, ref)
 			if !ok {
 				return nil, reject(notFound, "service %s: there is no %s %q", next.GetSpec().GetName(), file.Word(ref.GetKind()), ref.GetName())
 			}
-			r := file.Resolved(slices.Concat(next.GetFiles(), old.GetFiles()), ref)
+			r := file.Resolved(choices, ref)
 			if _, kept := o.FileContent(f.GetId(), r.GetRevision()); !kept || r.GetFileId() != f.GetId() {
 				r = ResolveFile(f)
 			}
@@ -303,20 +323,28 @@ func (tx *tx) deleteContent(fileID string, revision uint64) {
 // backup schedule references the object, an unfinished task uses it, or a rollout may still roll back to it.
 func (tx *tx) deleteFile(d *raftpb.DeleteFile) error {
 	f, ok := tx.files.get(d.GetId())
-	if !ok {
+	if ok && d.GetKeepNeeded() {
+		return tx.retireFile(f)
+	}
+	if !ok || f.GetRemoved() {
 		return reject(notFound, "file %s is gone", d.GetId())
 	}
 	if err := tx.checkFileUnused(f); err != nil {
 		return err
 	}
+	tx.dropFile(f)
+	return nil
+}
+
+func (tx *tx) dropFile(f *clusterpb.File) {
 	remove(tx, &tx.files, f)
 	for _, r := range f.GetRevisions() {
 		tx.deleteContent(f.GetId(), r.GetNumber())
 	}
-	return nil
 }
 
-func (tx *tx) checkFileUnused(f *clusterpb.File) error {
+// checkFileUnreferenced fails if a current spec or setting refers to f, or a route that a rollout may restore.
+func (tx *tx) checkFileUnreferenced(f *clusterpb.File) error {
 	if IsBackupSecret(tx.cluster.one(), f) {
 		return reject(precondition, "%s is in use by the backup schedule", file.Name(f.GetSpec()))
 	}
@@ -338,6 +366,14 @@ func (tx *tx) checkFileUnused(f *clusterpb.File) error {
 	if len(users) > 0 {
 		return reject(precondition, "%s is in use by %s", file.Name(f.GetSpec()), formatServiceNames(users))
 	}
+	return nil
+}
+
+func (tx *tx) checkFileUnused(f *clusterpb.File) error {
+	if err := tx.checkFileUnreferenced(f); err != nil {
+		return err
+	}
+	var users []string
 	for t := range tx.TasksWith(f.GetId()) {
 		users = append(users, t.GetServiceName())
 	}

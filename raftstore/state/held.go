@@ -40,5 +40,6 @@ func (tx *tx) removeService(svc *clusterpb.Service) {
 		next.HeldSnapshots = all[max(0, len(all)-maxFormerHolders):]
 		tx.setSecrets(next)
 	}
+	tx.recordRemovedService(svc)
 	remove(tx, &tx.services, svc)
 }

@@ -127,7 +127,7 @@ func (tx *tx) sweepNetwork(s *clusterpb.Stack, ref *clusterpb.ObjectRef) error {
 // sweepFile removes a secret or config. Unlike a manual removal, it keeps the contents that a stack
 // may roll back to.
 func (tx *tx) sweepFile(s *clusterpb.Stack, fileID string) error {
-	f, ok := tx.files.get(fileID)
+	f, ok := tx.File(fileID)
 	if !ok || IsBackupSecret(tx.cluster.one(), f) || IsACMESecret(tx.cluster.one(), f) || len(tx.routesWith(f)) > 0 {
 		return nil
 	}
@@ -168,7 +168,7 @@ func (tx *tx) isDismantled(s *clusterpb.Stack) bool {
 		}
 	}
 	for f := range tx.files.all() {
-		if stack.Of(f.GetSpec()) == s.GetId() {
+		if stack.Of(f.GetSpec()) == s.GetId() && !f.GetRemoved() {
 			return false
 		}
 	}
@@ -185,7 +185,7 @@ func (tx *tx) releaseContents(former *clusterpb.Stack) {
 	for _, r := range former.GetRevisions() {
 		for _, kept := range r.GetFiles() {
 			switch f, exists := tx.files.get(kept.GetFileId()); {
-			case tx.isInHistory(kept.GetFileId(), kept.GetRevision()):
+			case f.GetRemoved() || tx.isInHistory(kept.GetFileId(), kept.GetRevision()):
 			case exists:
 				tx.pruneRevisions(f)
 			default:

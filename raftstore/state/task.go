@@ -244,6 +244,19 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 	return nil
 }
 
+// recordRemovedService copies a service's labels to its tasks, whose scope depends on them.
+func (tx *tx) recordRemovedService(svc *clusterpb.Service) {
+	if !feature.Removals.In(tx.cluster.one()) {
+		return
+	}
+	removed := &clusterpb.RemovedService{Labels: svc.GetSpec().GetLabels()}
+	for _, old := range slices.Collect(tx.tasks.with(taskByService, svc.GetId())) {
+		t := shallowTask(old)
+		t.Version, t.RemovedService = tx.index, removed
+		set(tx, &tx.tasks, t)
+	}
+}
+
 // shareSpec makes a task point to its service's data wherever the two are equal, so that memory holds only one copy.
 func (tx *tx) shareSpec(t *clusterpb.Task) {
 	svc, ok := tx.services.get(t.GetServiceId())

@@ -142,17 +142,32 @@ func (a api) update(ctx context.Context, c *rest.Call) error {
 func (a api) remove(ctx context.Context, c *rest.Call) error {
 	ctx, cancel := context.WithTimeout(ctx, removal.Timeout)
 	defer cancel()
-	ref := c.Name // replaced by the ID after the first response, as the name may be reused
+	found, err := a.get(ctx, c.Name)
+	if err != nil {
+		return err
+	}
+	// By ID, as the name may be reused.
+	request := &controlpb.RemoveFileRequest{Kind: a.kind, File: found.GetFile().GetFile().GetId(), KeepNeeded: true}
+	_, err = a.files.RemoveFile(ctx, request)
+	if errdefs.IsFailedPrecondition(err) {
+		err = a.removeAfterTasks(ctx, request)
+	}
+	if err != nil {
+		return rest.SwarmError(err, file.Word(a.kind), c.Name)
+	}
+	return c.Status(http.StatusNoContent)
+}
+
+// removeAfterTasks repeats a removal once the tasks of removed services have stopped. Before state format 7, the managers
+// reject it until then.
+func (a api) removeAfterTasks(ctx context.Context, request *controlpb.RemoveFileRequest) error {
 	err := removal.Await(ctx, a.services, func() ([]*controlpb.FileUser, error) {
-		r, err := a.get(ctx, ref)
-		ref = r.GetFile().GetFile().GetId()
+		r, err := a.get(ctx, request.GetFile())
 		return r.GetFile().GetUsers(), err
 	})
 	if err != nil {
 		return err
 	}
-	if _, err := a.files.RemoveFile(ctx, &controlpb.RemoveFileRequest{Kind: a.kind, File: ref}); err != nil {
-		return rest.SwarmError(err, file.Word(a.kind), c.Name)
-	}
-	return c.Status(http.StatusNoContent)
+	_, err = a.files.RemoveFile(ctx, request)
+	return err
 }

@@ -1,6 +1,6 @@
 // Package removal lets a network, secret or config be removed right after the services that used it, as "docker stack
-// rm" does. Docker removes the object while tasks are still stopping. muster's managers reject such a removal, so the
-// request first waits for the tasks to stop.
+// rm" does. Docker removes the object while tasks are still stopping. muster's managers reject such a removal of a
+// network, and before state format 7 also of a secret or config, so the request waits for the tasks to stop.
 package removal
 
 import (

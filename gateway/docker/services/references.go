@@ -18,8 +18,8 @@ import (
 )
 
 // readSpec decodes a service spec from the body. It rewrites references to networks, secrets and configs
-// to use names.
-func (a *api) readSpec(ctx context.Context, c *rest.Call) (s decode.ServiceSpec, err error) {
+// to use names. The "have" argument lists the secrets and configs that the service already uses.
+func (a *api) readSpec(ctx context.Context, c *rest.Call, have []*clusterpb.ResolvedFile) (s decode.ServiceSpec, err error) {
 	if err := c.Decode(&s); err != nil {
 		return s, err
 	}
@@ -29,12 +29,12 @@ func (a *api) readSpec(ctx context.Context, c *rest.Call) (s decode.ServiceSpec,
 	err = cmp.Or(a.nameNetworks(ctx, s.Networks), a.nameNetworks(ctx, s.TaskTemplate.Networks))
 	for _, ref := range s.TaskTemplate.ContainerSpec.Secrets {
 		if err == nil && ref != nil {
-			ref.SecretName, err = a.fileName(ctx, file.Secret, ref.SecretID, ref.SecretName)
+			ref.SecretName, err = a.fileName(ctx, have, file.Secret, ref.SecretID, ref.SecretName)
 		}
 	}
 	for _, ref := range s.TaskTemplate.ContainerSpec.Configs {
 		if err == nil && ref != nil {
-			ref.ConfigName, err = a.fileName(ctx, file.Config, ref.ConfigID, ref.ConfigName)
+			ref.ConfigName, err = a.fileName(ctx, have, file.Config, ref.ConfigID, ref.ConfigName)
 		}
 	}
 	return s, err
@@ -67,10 +67,15 @@ func (a *api) isDefaultBridge(ctx context.Context, id string) bool {
 }
 
 // fileName returns the name of a secret or config that is specified by full ID, by name, or by
-// both. If both are given, they must agree.
-func (a *api) fileName(ctx context.Context, kind clusterpb.FileKind, id, name string) (string, error) {
+// both. If both are given, they must agree. A service may keep a removed secret or config that it already uses.
+func (a *api) fileName(ctx context.Context, have []*clusterpb.ResolvedFile, kind clusterpb.FileKind, id, name string) (string, error) {
 	if id == "" {
 		return name, nil
+	}
+	for _, r := range have {
+		if r.GetFileId() == id && r.GetKind() == kind && (name == "" || name == r.GetName()) {
+			return r.GetName(), nil
+		}
 	}
 	r, err := controlpb.NewFileServiceClient(a.conn).GetFile(ctx, &controlpb.GetFileRequest{Kind: kind, File: id})
 	switch f := r.GetFile().GetFile(); {
@@ -85,4 +90,26 @@ func (a *api) fileName(ctx context.Context, kind clusterpb.FileKind, id, name st
 	default:
 		return f.GetSpec().GetName(), nil
 	}
+}
+
+// addedFiles returns the references in a result of readSpec that have the ID of a secret or config that the service does
+// not use yet.
+func addedFiles(s decode.ServiceSpec, have []*clusterpb.ResolvedFile) (added []*clusterpb.FileReference) {
+	add := func(kind clusterpb.FileKind, id, name string) {
+		ref := &clusterpb.FileReference{Kind: kind, Name: name}
+		if id != "" && id != file.Resolved(have, ref).GetFileId() {
+			added = append(added, ref)
+		}
+	}
+	for _, ref := range s.TaskTemplate.ContainerSpec.Secrets {
+		if ref != nil {
+			add(file.Secret, ref.SecretID, ref.SecretName)
+		}
+	}
+	for _, ref := range s.TaskTemplate.ContainerSpec.Configs {
+		if ref != nil {
+			add(file.Config, ref.ConfigID, ref.ConfigName)
+		}
+	}
+	return added
 }

@@ -23,7 +23,7 @@ import (
 )
 
 func (a *api) create(ctx context.Context, c *rest.Call) error {
-	spec, err := a.readSpec(ctx, c)
+	spec, err := a.readSpec(ctx, c, nil)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (a *api) update(ctx context.Context, c *rest.Call) error {
 }
 
 func (a *api) change(ctx context.Context, c *rest.Call, old *clusterpb.Service) (warnings []string, err error) {
-	spec, err := a.readSpec(ctx, c)
+	spec, err := a.readSpec(ctx, c, old.GetFiles())
 	if err != nil {
 		return nil, err
 	}
@@ -90,6 +90,7 @@ func (a *api) change(ctx context.Context, c *rest.Call, old *clusterpb.Service) 
 	if request.DockerForm, err = form.IfSupported(ctx, a.conn, request.GetDockerForm()); err != nil {
 		return nil, err
 	}
+	request.AddedFiles = addedFiles(spec, old.GetFiles())
 	switch from := c.Query.Get("registryAuthFrom"); swarm.RegistryAuthSource(from) {
 	case "", swarm.RegistryAuthFromSpec:
 		request.LoginFrom = controlpb.UpdateServiceRequest_LOGIN_FROM_SPEC

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/muster/muster/integration/cluster"
@@ -43,4 +44,21 @@ func DockerGet(ctx context.Context, t *testing.T, n *cluster.Node, path string) 
 			t.Fatalf("GET %s on %s: %v", path, n.Name, err)
 		}
 	}
+}
+
+// DockerSend sends a request with a JSON body, which may be empty, to a node's Engine API. It returns the response's
+// status and body.
+func DockerSend(ctx context.Context, n *cluster.Node, method, path, body string) (status int, response string, _ error) {
+	request, err := http.NewRequestWithContext(ctx, method, "http://docker"+path, strings.NewReader(body))
+	if err != nil {
+		return 0, "", err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	r, err := EngineClient(ctx, n).Do(request)
+	if err != nil {
+		return 0, "", err
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	return r.StatusCode, string(text), err
 }

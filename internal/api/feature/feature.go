@@ -123,6 +123,8 @@ const (
 	StackRestores = Gate(format.Seventh) // restores that create a volume with its policy, or read another cluster's backups
 
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
+
+	Removals = Gate(format.Seventh) // removed secrets and configs that are still needed, and the labels of removed services
 )
 
 // In reports whether a cluster has the feature. The argument is the cluster, or a message that repeats its format.

@@ -6,6 +6,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/id"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -19,7 +20,11 @@ func ContentChanges(old, svc *clusterpb.Service) (changes []*controlpb.FieldChan
 	}
 	for _, is := range svc.GetFiles() {
 		for _, was := range old.GetFiles() {
-			if was.GetFileId() == is.GetFileId() && was.GetRevision() != is.GetRevision() {
+			switch {
+			case file.Name(was) != file.Name(is):
+			case was.GetFileId() != is.GetFileId():
+				changes = append(changes, &controlpb.FieldChange{Field: file.Name(is), From: "ID " + id.Short(was.GetFileId()), To: "ID " + id.Short(is.GetFileId())})
+			case was.GetRevision() != is.GetRevision():
 				changes = append(changes, &controlpb.FieldChange{
 					Field: file.Name(is), From: fmt.Sprint("revision ", was.GetRevision()), To: fmt.Sprint("revision ", is.GetRevision()),
 				})

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -116,13 +117,16 @@ func (s *Server) write(
 	}.Do(ctx, s.Store)
 }
 
-// RemoveFile removes an unused secret or config.
+// RemoveFile removes a secret or config that is unused or, on request, that no current spec uses.
 func (s *Server) RemoveFile(ctx context.Context, r *controlpb.RemoveFileRequest) (*controlpb.RemoveFileResponse, error) {
 	removed, err := once.Write[string]{
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			f, err := lookup.File(st, r.GetKind(), r.GetFile())
 			if err != nil {
 				return nil, err
+			}
+			if r.GetKeepNeeded() && feature.Removals.In(st.Cluster()) {
+				return state.RetireFile(f.GetId()), nil
 			}
 			return state.DeleteFile(f.GetId()), nil
 		},

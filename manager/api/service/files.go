@@ -2,6 +2,7 @@ package service
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/containerd/errdefs"
 
@@ -20,7 +21,7 @@ import (
 func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb.ServiceSpec) error {
 	for _, c := range next.GetTask().GetContainers() {
 		for _, ref := range c.GetFiles() {
-			f, ok := st.FileByName(ref.GetKind(), ref.GetName())
+			f, ok := state.FileFor(st, have, ref)
 			if !ok {
 				return fmt.Errorf("no %s %q: %w", file.Word(ref.GetKind()), ref.GetName(), errdefs.ErrNotFound)
 			}
@@ -30,7 +31,7 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 		}
 	}
 	return spec.ValidateFileTemplates(next, func(ref *clusterpb.FileReference) ([]byte, bool) {
-		f, _ := st.FileByName(ref.GetKind(), ref.GetName())
+		f, _ := state.FileFor(st, have, ref)
 		revision := file.Present(f).GetNumber()
 		if r := file.Resolved(have, ref); r.GetFileId() == f.GetId() {
 			revision = r.GetRevision()
@@ -38,6 +39,32 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 		content, _ := st.FileContent(f.GetId(), revision)
 		return content, f.GetSpec().GetTemplate()
 	})
+}
+
+// withAddedFiles returns the revisions of a service after the user has added references. Such a reference means the
+// secret or config that has the name now, even if the service uses a removed one.
+func withAddedFiles(st *state.State, svc *clusterpb.Service, added []*clusterpb.FileReference) (files []*clusterpb.ResolvedFile) {
+	for _, r := range svc.GetFiles() {
+		isAdded := func(ref *clusterpb.FileReference) bool {
+			return ref.GetKind() == r.GetKind() && ref.GetName() == r.GetName()
+		}
+		if !state.FileRecord(st, r.GetFileId()).GetRemoved() || !slices.ContainsFunc(added, isAdded) {
+			files = append(files, r)
+		} else if f, ok := st.FileByName(r.GetKind(), r.GetName()); ok {
+			files = append(files, state.ResolveFile(f))
+		}
+	}
+	return files
+}
+
+// removedFileWarnings reports the removed secrets and configs that a rollback returns to.
+func removedFileWarnings(st *state.State, restored []*clusterpb.ResolvedFile) (warnings []string) {
+	for _, r := range restored {
+		if state.FileRecord(st, r.GetFileId()).GetRemoved() {
+			warnings = append(warnings, file.Name(r)+" was removed: the service gets its former content until an update replaces it")
+		}
+	}
+	return warnings
 }
 
 // checkMountsInside rejects mounts inside a secret or config that is a single file and not a directory tree. Before

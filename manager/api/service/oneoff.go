@@ -44,7 +44,7 @@ func createOneOff(st *state.State, request *clusterpb.ServiceSpec) (*raftpb.Chan
 	if node := dataNode(st, source); node != "" {
 		want.Task.Placement.Constraints = append(want.Task.Placement.Constraints, "node.id=="+node)
 	}
-	if err := cmp.Or(checkOneOffSource(st, source), Settle(st, nil, want)); err != nil {
+	if err := cmp.Or(checkOneOffSource(st, source), SettleWithFiles(st, nil, source.GetFiles(), want)); err != nil {
 		return nil, err
 	}
 	main := pod.Main(want.GetTask())

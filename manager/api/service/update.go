@@ -23,6 +23,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -74,8 +75,8 @@ func (s *Server) next(
 	if svc, err = find(st, r.GetService(), r.GetVersion()); err != nil {
 		return nil, nil, err
 	}
-	want := proto.CloneOf(r.GetSpec())
-	if err := Settle(st, svc, want); err != nil {
+	want, files := proto.CloneOf(r.GetSpec()), withAddedFiles(st, svc, r.GetAddedFiles())
+	if err := SettleWithFiles(st, svc, files, want); err != nil {
 		return nil, nil, err
 	}
 	if err := autoscale.ValidateChange(svc, want); err != nil {
@@ -93,6 +94,9 @@ func (s *Server) next(
 	put = &raftpb.PutService{
 		Id: svc.GetId(), Version: svc.GetVersion(), Spec: want, Images: images, Restarts: svc.GetRestarts(), DockerForm: r.GetDockerForm(),
 	}
+	if !file.Same(files, svc.GetFiles()) {
+		put.Files = files
+	}
 	if r.GetForce() {
 		put.Restarts = rollout.NextRestart(svc)
 	}
@@ -102,6 +106,11 @@ func (s *Server) next(
 // Settle normalizes the network references in a user's spec, and rejects a spec that could never
 // run. svc is the current service, or nil for a new one.
 func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec) error {
+	return SettleWithFiles(st, svc, svc.GetFiles(), want)
+}
+
+// SettleWithFiles is like [Settle] for a write that selects revisions of secrets and configs.
+func SettleWithFiles(st *state.State, svc *clusterpb.Service, files []*clusterpb.ResolvedFile, want *clusterpb.ServiceSpec) error {
 	if cmp.Or(oneoff.Source(want), oneoff.Source(pod.Main(want.GetTask())), oneoff.Source(svc.GetSpec())) != "" {
 		return errtext.Invalidf(`the label %s is reserved for the jobs of "muster service run", which cannot be changed`, oneoff.Label)
 	}
@@ -117,7 +126,7 @@ func Settle(st *state.State, svc *clusterpb.Service, want *clusterpb.ServiceSpec
 	if err := checkPlacementFormat(st.Cluster(), want.GetTask().GetPlacement()); err != nil {
 		return err
 	}
-	if err := checkFiles(st, svc.GetFiles(), want); err != nil || svc == nil {
+	if err := checkFiles(st, files, want); err != nil || svc == nil {
 		return err
 	}
 	if want.GetName() != svc.GetSpec().GetName() {
@@ -171,6 +180,7 @@ func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServi
 		resp.To = earlier.GetNumber()
 		resp.Warnings = undo.ServiceWarnings(svc, earlier, slices.Collect(s.Store.State().Services()))
 		resp.Warnings = append(resp.GetWarnings(), release.ServiceRollbackWarnings(s.Store.State(), svc, earlier)...)
+		resp.Warnings = append(resp.GetWarnings(), removedFileWarnings(s.Store.State(), earlier.GetFiles())...)
 		next.Rollback, next.Message = true, fmt.Sprintf("rollback to number %d requested by the user", resp.GetTo())
 		resp.Warnings = append(resp.GetWarnings(), takeGroupAlong(ctx, s.Store.State(), svc, next)...)
 		return CheckRollback(ctx, s.Images, s.Store.State(), next)

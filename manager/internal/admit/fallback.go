@@ -29,7 +29,8 @@ func fallbackWarnings(r Result, s Service) (warnings []string) {
 		return nil
 	}
 	change := state.PutService(&raftpb.PutService{
-		Id: s.New.GetId(), Version: s.New.GetVersion(), Spec: target.GetSpec(), Images: target.GetImages(), Rollback: true,
+		Id: s.New.GetId(), Version: s.New.GetVersion(), Spec: target.GetSpec(), Images: target.GetImages(), Files: target.GetFiles(),
+		Rollback: true,
 	})
 	after, err := raftstore.DryRun(r.After, change)
 	if err != nil {

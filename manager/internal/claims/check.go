@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/file"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -99,7 +100,7 @@ func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (acce
 	for _, t := range Specs(l.st, svc) {
 		for _, reference := range References(own.GetName(), t) {
 			for _, o := range created {
-				if o.Kind != reference.Kind || !Overlap(o.Name, reference.Name) {
+				if o.Kind != reference.Kind || !Overlap(o.Name, reference.Name) || !Contains(current, reference) && l.isBound(svc, reference) {
 					continue
 				}
 				// A reference without labels has two possible origins. Either it was authorized for an
@@ -118,4 +119,15 @@ func (l lookup) collision(svc *clusterpb.Service, created []access.Object) (acce
 		}
 	}
 	return access.Object{}, false
+}
+
+// isBound reports whether a reference in an earlier spec of svc is to a secret or config, and can never resolve to a new
+// one. Tasks refer to them by ID. So does the [Fallback], unless the content is gone.
+func (l lookup) isBound(svc *clusterpb.Service, reference access.Object) bool {
+	if reference.Kind != event.Secret && reference.Kind != event.Config {
+		return false
+	}
+	return Fallback(svc) == nil || !slices.ContainsFunc(rollout.Retreat(svc).GetFiles(), func(r *clusterpb.ResolvedFile) bool {
+		return file.Word(r.GetKind()) == reference.Kind && r.GetName() == reference.Name && state.FileRecord(l.st, r.GetFileId()) == nil
+	})
 }

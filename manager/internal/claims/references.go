@@ -77,11 +77,31 @@ func Fallback(svc *clusterpb.Service) *clusterpb.TaskSpec {
 // request. The first is the current spec; the second is the [Fallback], which may be nil.
 func Specs(st *state.State, svc *clusterpb.Service) []*clusterpb.TaskSpec {
 	specs := []*clusterpb.TaskSpec{svc.GetSpec().GetTask(), Fallback(svc)}
+	for _, t := range outdatedTasks(st, svc) {
+		specs = append(specs, t.GetSpec())
+	}
+	return specs
+}
+
+// Files returns the revisions of the secrets and configs in all [Specs] of a service.
+func Files(st *state.State, svc *clusterpb.Service) []*clusterpb.ResolvedFile {
+	files := slices.Clone(svc.GetFiles())
+	if Fallback(svc) != nil {
+		files = append(files, rollout.Retreat(svc).GetFiles()...)
+	}
+	for _, t := range outdatedTasks(st, svc) {
+		files = append(files, t.GetFiles()...)
+	}
+	return files
+}
+
+// outdatedTasks returns one unfinished task of each earlier spec version.
+func outdatedTasks(st *state.State, svc *clusterpb.Service) (tasks []*clusterpb.Task) {
 	seen := map[uint64]bool{svc.GetSpecVersion(): true}
 	for t := range st.TasksOf(svc.GetId()) {
 		if !seen[t.GetSpecVersion()] && !lifecycle.Ended(t.GetStatus().GetState()) {
-			specs, seen[t.GetSpecVersion()] = append(specs, t.GetSpec()), true
+			tasks, seen[t.GetSpecVersion()] = append(tasks, t), true
 		}
 	}
-	return specs
+	return tasks
 }

@@ -19,6 +19,7 @@ func taskSubject(d *diff, t *clusterpb.Task) subject {
 	main := pod.Main(t.GetSpec())
 	labels := make(map[string]string)
 	maps.Copy(labels, latest(d, t.GetServiceId(), (*state.State).Service).GetSpec().GetLabels())
+	maps.Copy(labels, t.GetRemovedService().GetLabels())
 	maps.Copy(labels, main.GetLabels())
 	return subject{
 		kind: event.Task, id: t.GetId(), name: pod.ShortName(t), labels: labels, image: main.GetImage(),

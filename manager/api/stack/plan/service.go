@@ -59,7 +59,8 @@ func (p *planner) planService(want *clusterpb.DeclaredService) (*nextService, er
 		}
 	}
 	withNewFiles, _ := p.trial.Service(live.GetId())
-	if err := service.Settle(p.trial, withNewFiles, want.GetSpec()); err != nil {
+	files := slices.Concat(p.removedFiles(live), withNewFiles.GetFiles())
+	if err := service.SettleWithFiles(p.trial, withNewFiles, files, want.GetSpec()); err != nil {
 		return nil, err
 	}
 	sent := proto.CloneOf(want.GetSpec())
@@ -177,9 +178,12 @@ func (p *planner) putService(s *nextService) {
 	}
 	// If the only change is new content in a job's secrets or configs, the job is not written. The state machine
 	// gives the job the new revisions without rerunning the job.
-	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && (len(files) == 0 || spec.IsJob(s.GetSpec())) {
+	removed := p.removedFiles(s.live)
+	keepsFiles := (len(files) == 0 || spec.IsJob(s.GetSpec())) && !switchesFiles(s.live, removed)
+	if proto.Equal(declareService(s.live), s.DeclaredService) && samePins(s.live.GetImages(), s.images) && keepsFiles {
 		return
 	}
+	files = append(files, removed...)
 	put := &raftpb.PutService{
 		Id: cmp.Or(s.live.GetId(), id.New()), Version: s.live.GetVersion(), Spec: s.GetSpec(), Images: s.images, Restarts: s.live.GetRestarts(), Files: files,
 	}

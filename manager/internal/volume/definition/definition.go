@@ -88,6 +88,7 @@ func Running(st *state.State, name string) (Definition, bool) {
 	for _, f := range d.GetObjects().GetFiles() {
 		f.Content, _ = contentOf(st, f.GetSpec().GetKind(), f.GetSpec().GetName())
 	}
+	d.Objects.Files = append(d.Objects.Files, removedFiles(st, name)...)
 	volumes := slices.Concat(present.GetObjects().GetVolumes(), d.GetObjects().GetVolumes())
 	slices.SortStableFunc(volumes, func(a, b *clusterpb.DeclaredVolume) int {
 		return cmp.Compare(a.GetSpec().GetName(), b.GetSpec().GetName())

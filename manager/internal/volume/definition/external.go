@@ -20,11 +20,29 @@ func externalSecrets(st *state.State, name string) (found []*clusterpb.DeclaredF
 	seen := make(map[string]bool)
 	for _, svc := range state.StackServices(st, name) {
 		for _, used := range svc.GetFiles() {
-			f, _ := st.File(used.GetFileId())
+			f := state.FileRecord(st, used.GetFileId())
 			content, _ := st.FileContent(used.GetFileId(), used.GetRevision())
 			isExternal := f.GetSpec().GetKind() == file.Secret && stack.Of(f.GetSpec()) != name
 			if isExternal && len(content) > 0 && !seen[f.GetId()] {
 				seen[f.GetId()] = true
+				found = append(found, &clusterpb.DeclaredFile{Spec: f.GetSpec(), Content: content})
+			}
+		}
+	}
+	return found
+}
+
+// removedFiles returns the stack's own secrets and configs that were removed, and that its services use again after a
+// rollback. It omits those that the stack has created again.
+func removedFiles(st *state.State, name string) (found []*clusterpb.DeclaredFile) {
+	seen := make(map[string]bool)
+	for _, svc := range state.StackServices(st, name) {
+		for _, used := range svc.GetFiles() {
+			f := state.FileRecord(st, used.GetFileId())
+			current, _ := st.FileByName(used.GetKind(), used.GetName())
+			if f.GetRemoved() && stack.Of(f.GetSpec()) == name && stack.Of(current.GetSpec()) != name && !seen[file.Name(used)] {
+				seen[file.Name(used)] = true
+				content, _ := st.FileContent(used.GetFileId(), used.GetRevision())
 				found = append(found, &clusterpb.DeclaredFile{Spec: f.GetSpec(), Content: content})
 			}
 		}

@@ -159,6 +159,7 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	d.ReservedMemoryBytes = max(0, r.cfg.MemoryReserve) // not the default, so that an upgrade leaves no task pending
 	d.ComparesVolumes = volumes.Local{Store: r.volumes}.ComparesVolumes()
 	d.SpareImageBytes = r.diskWatch.Spare()
+	d.BootId = r.bootID
 	return d, nil
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/containerd/containerd/v2/client"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/muster/muster/daemon/internal/bootid"
 	"github.com/muster/muster/daemon/internal/builder"
 	"github.com/muster/muster/daemon/internal/diskwatch"
 	"github.com/muster/muster/daemon/internal/hostcheck"
@@ -98,6 +99,8 @@ type runtime struct {
 	// support for it.
 	key        wireguard.Key
 	encryption *onDemand
+	// bootID is empty if the run directory cannot store it.
+	bootID string
 }
 
 func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
@@ -108,6 +111,9 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	}
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
 		return nil, err
+	}
+	if r.bootID, err = bootid.Load(cfg.RunDir); err != nil {
+		log.WarnContext(ctx, "the timeline will not show the reboots of this host", "err", err)
 	}
 	if r.appArmor, err = apparmor.LoadDefault(ctx); err != nil {
 		log.WarnContext(ctx, "cannot load the default AppArmor profile", "containers_confined", r.appArmor != "", "err", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/muster/muster/raftstore/digest"
 	"github.com/muster/muster/raftstore/journal"
 	"github.com/muster/muster/raftstore/journal/derive"
+	"github.com/muster/muster/raftstore/journal/milestone"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -28,10 +29,11 @@ const SnapshotEntry = "snapshot"
 // FSM applies committed log entries to a state.State. Raft calls Apply from a single goroutine, so
 // the only lock here guards the subscriber set.
 type FSM struct {
-	state   atomic.Pointer[state.State]
-	events  journal.Journal
-	digests digest.Recorder
-	audit   func([]*auditpb.Record) // see Config.Audit
+	state      atomic.Pointer[state.State]
+	events     journal.Journal
+	milestones milestone.Log
+	digests    digest.Recorder
+	audit      func([]*auditpb.Record) // see Config.Audit
 
 	mu   sync.Mutex
 	subs map[*Subscription]struct{}
@@ -60,6 +62,7 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	next := f.State()
 	var touched []state.Ref
 	var events []*eventspb.Event
+	var milestones []*eventspb.Milestone
 	for i, l := range logs {
 		if l.Type != raft.LogCommand {
 			continue // raft's own entries do not change the state
@@ -87,11 +90,14 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 		if len(records) > 0 && f.audit != nil {
 			f.audit(records)
 		}
-		events = append(events, derive.WithRecords(derive.Events(next, after, cmd, out), after, records)...)
+		derived := derive.Events(next, after, cmd, out)
+		milestones = append(milestones, milestone.Select(next, after, derived)...)
+		events = append(events, derive.WithRecords(derived, after, records)...)
 		f.digests.Applied(next, after)
 		next, results[i] = after, out
 		touched = append(touched, out.Touched...)
 	}
+	f.milestones.Append(milestones...)
 	f.state.Store(next)
 	f.publish(touched)
 	f.events.Append(events...) // after the state, so that watchers can read the reported change

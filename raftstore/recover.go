@@ -59,7 +59,7 @@ func (r *Recovered) load(fsm *FSM, d *disk) bool {
 		return false
 	}
 	fsm.state.Store(r.snapshot.state)
-	fsm.events.Restore(r.snapshot.events.Saved())
+	fsm.restoreHistory(r.snapshot)
 	return true
 }
 
@@ -95,7 +95,7 @@ func recoverOn(ctx context.Context, d *disk, c Config, r Recovery) (*Recovered, 
 	if out, _ := fsm.Apply(&raft.Log{Type: raft.LogCommand, Index: index, Data: data}).(state.Outcome); out.Err != nil {
 		return nil, out.Err
 	}
-	result := &Recovered{snapshot{fsm.State(), fsm.events.View()}}
+	result := &Recovered{fsm.capture()}
 	if err := d.saveRecoverySnapshot(result.snapshot, index, c.ID, r.Addr); err != nil {
 		return nil, fmt.Errorf("save the recovered state: %w", err)
 	}

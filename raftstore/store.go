@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/raftstore/digest"
 	"github.com/muster/muster/raftstore/journal"
+	"github.com/muster/muster/raftstore/journal/milestone"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -30,6 +31,8 @@ type Store struct {
 	// Events contains the events of the commands that this member applied. Only the store writes to
 	// it.
 	Events *journal.Journal
+	// Milestones contains the events that timelines show. Only the store writes to it.
+	Milestones *milestone.Log
 	// Digests are hashes of this member's state, for comparison with other members.
 	Digests *digest.Recorder
 	// Files are this member's files on disk. Reseal re-encrypts them with the current key.
@@ -86,7 +89,7 @@ func Open(ctx context.Context, c Config) (*Store, error) {
 	}
 	s.stall = newStall(s.observedTransport.onlyVoter, c.scale(maxWrite))
 	s.fsm.audit, s.beforeSubscribe = c.Audit, c.BeforeSubscribe
-	s.Events, s.Digests, s.Files = &s.fsm.events, &s.fsm.digests, d
+	s.Events, s.Milestones, s.Digests, s.Files = &s.fsm.events, &s.fsm.milestones, &s.fsm.digests, d
 	s.Group = Group{store: s, changing: semaphore.NewWeighted(1)}
 	if err := d.dropRecoveredLog(); err != nil {
 		return nil, errors.Join(d.openError(err), s.observedTransport.Close(), d.close())

@@ -111,7 +111,7 @@ func (l *daemonRun) describeMachine(_ context.Context, g describe.Given) (*clust
 		Platform:    &clusterpb.Platform{Os: "linux", Architecture: "amd64"},
 		Resources:   &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: nodeMemory, Generic: g.Generic},
 		ControlAddr: g.ControlAddr, DataAddr: cmp.Or(l.of.DataAddr, g.DataAddr), GossipAddr: g.GossipAddr, RoutesBlocks: true,
-		ComparesVolumes: l.of.ComparesVolumes.Load(),
+		ComparesVolumes: l.of.ComparesVolumes.Load(), BootId: fmt.Sprint("boot ", l.of.boots.Load()),
 	}, nil
 }
 

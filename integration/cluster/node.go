@@ -70,6 +70,7 @@ type Node struct {
 
 	volumeStore atomic.Pointer[volumes.Store]
 	starts      startLog
+	boots       atomic.Int64 // counts the losses of power
 	cluster     *Cluster
 	addr        netip.Addr
 	role        clusterpb.NodeRole // unspecified while in no cluster

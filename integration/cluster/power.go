@@ -76,6 +76,7 @@ func (c *Cluster) PowerOff(n *Node) {
 	c.Isolate(n)
 	c.Crash(n)
 	n.Runtime.Reboot()
+	n.boots.Add(1)
 	n.Kernel.dropFences()
 }
 

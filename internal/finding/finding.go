@@ -57,6 +57,17 @@ func ID(f *clusterpb.Finding) string {
 	return f.GetCode() + "/" + f.GetSubject().GetId() + "/" + f.GetKey()
 }
 
+// Incident is like [ID], but equates the codes between which one problem alternates. A down host refuses
+// connections while it boots, and the lifetime of a crashing process varies.
+func Incident(f *clusterpb.Finding) string {
+	switch cause := CauseOf(f.GetCode()); {
+	case f.GetKey() == KeyDown, cause == whypb.Cause_CAUSE_CRASH_LOOP, cause == whypb.Cause_CAUSE_EXITS_AT_ONCE, cause == whypb.Cause_CAUSE_EXITED:
+		return f.GetSubject().GetId() + "/" + f.GetKey()
+	default:
+		return ID(f)
+	}
+}
+
 // KindName returns the kind of a finding's subject, such as "node".
 func KindName(f *clusterpb.Finding) string {
 	return strings.ToLower(strings.TrimPrefix(f.GetSubject().GetKind().String(), "KIND_"))

@@ -15,6 +15,8 @@ const (
 	Audit   = "audit"
 	Cluster = "cluster"
 	Config  = "config"
+	// Finding is the type of the start and the end of a finding. The name is that of the finding's subject.
+	Finding = "finding"
 	Image   = "image"
 	Network = "network"
 	Node    = "node"
@@ -28,7 +30,7 @@ const (
 
 // Types lists all types.
 func Types() []string {
-	return []string{Audit, Cluster, Config, Image, Network, Node, Secret, Service, Stack, Task, User, Volume}
+	return []string{Audit, Cluster, Config, Finding, Image, Network, Node, Secret, Service, Stack, Task, User, Volume}
 }
 
 // Actions that several types share, or that clients wait for. As in Docker, the last action of
@@ -50,6 +52,12 @@ const (
 	Diverged = "diverged"
 	// Copied reports that a second host tried to use a node's state directory.
 	Copied = "copied"
+	// Leader reports that a manager has become the leader.
+	Leader = "leader"
+	// Reboot reports that a node has connected after a reboot of its host.
+	Reboot = "reboot"
+	// Restart reports that a user restarts a task, or that a node's daemon has restarted without notice.
+	Restart = "restart"
 )
 
 // Actions that users perform inside a task, reported by the task's node. The names match Docker's where

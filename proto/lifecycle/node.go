@@ -33,3 +33,9 @@ func TakesTasks(n *clusterpb.Node) bool { return Active(n) && Well(n) }
 func Well(n *clusterpb.Node) bool {
 	return n.GetStatus().GetState() == clusterpb.NodeStatus_STATE_READY
 }
+
+// HasRebooted reports whether a node's host has rebooted between two versions of the node.
+func HasRebooted(old, now *clusterpb.Node) bool {
+	was, is := old.GetDescription().GetBootId(), now.GetDescription().GetBootId()
+	return was != "" && is != "" && was != is
+}

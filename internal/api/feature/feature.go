@@ -125,6 +125,8 @@ const (
 	StaleNodes = Gate(format.Seventh) // allocation times, relays for nodes without a session, and updates beside their tasks
 
 	Removals = Gate(format.Seventh) // removed secrets and configs that are still needed, and the labels of removed services
+
+	Timeline = Gate(format.Seventh) // the events of findings and leaders, and the milestones in snapshots
 )
 
 // In reports whether a cluster has the feature. The argument is the cluster, or a message that repeats its format.

@@ -106,6 +106,14 @@ func latest[T any](d *diff, key string, get func(*state.State, string) (*T, bool
 }
 
 func (d *diff) note(n *eventspb.Note, proposer *eventspb.Origin) {
+	if e := n.GetEvent(); e != nil {
+		d.origin = proposer
+		d.add(subject{
+			kind: e.GetType(), id: e.GetId(), name: e.GetName(), labels: e.GetLabels(),
+			serviceID: e.GetServiceId(), serviceName: e.GetServiceName(), nodeID: e.GetNodeId(),
+		}, e.GetAction(), e.GetReason(), e.GetAttributes())
+		return
+	}
 	var s subject
 	switch n.GetType() {
 	case event.Node:

@@ -83,6 +83,12 @@ func TestEvents(t *testing.T) {
 	expect("untag", images(loaded))
 	expect("delete", images())
 	expect(strings.Repeat("load; ", 50)+"drop map[count:10] too many images and volumes changed at once", images(slices.Repeat([]*clusterpb.NodeImage{loaded}, 60)...))
+	describe := func(d *clusterpb.NodeDescription) *raftpb.Change {
+		return state.ObserveNode(&raftpb.ObserveNode{Id: "n", Description: d})
+	}
+	expect("", describe(&clusterpb.NodeDescription{SpareImageBytes: 1 << 30}))
+	expect("", describe(&clusterpb.NodeDescription{SpareImageBytes: 1 << 29, BootId: "first"}))
+	expect("reboot", describe(&clusterpb.NodeDescription{BootId: "second"}))
 	expect("remove; die map[launched:false state:orphaned] node n was removed", state.ForgetNode(st, "n", st.Time))
 
 	// Setting the clock back touches every object, but causes no user-visible change.

@@ -7,6 +7,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
+	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/role"
 )
 
@@ -24,8 +25,20 @@ func nodeEvents(d *diff, old, now *clusterpb.Node) {
 		d.add(s, event.Create, "", attributes{"role": enumName(now.GetRole())})
 	default:
 		d.update(s, nodeChangeReason(old, now), nodeChanges(old, now))
+		daemonEvents(d, s, old, now)
 	}
 	inventoryEvents(d, old, now)
+}
+
+// daemonEvents reports a new daemon process. A daemon that has announced its stop, or was down, has changed the node's
+// state instead.
+func daemonEvents(d *diff, s subject, old, now *clusterpb.Node) {
+	switch was, is := old.GetStatus().GetInstance(), now.GetStatus().GetInstance(); {
+	case lifecycle.HasRebooted(old, now):
+		d.add(s, event.Reboot, "", nil)
+	case was != "" && is != "" && was != is:
+		d.add(s, event.Restart, "", nil)
+	}
 }
 
 func nodeChanges(old, now *clusterpb.Node) attributes {
@@ -39,7 +52,10 @@ func nodeChanges(old, now *clusterpb.Node) attributes {
 	changed := fields(old.GetSpec(), now.GetSpec())
 	if old.GetDescription() != nil { // do not report the first description as a change
 		for _, path := range fields(old.GetDescription(), now.GetDescription()) {
-			changed = append(changed, "description."+path)
+			// The spare space is bookkeeping that changes while a disk fills, and a reboot has its own event.
+			if path != "spare_image_bytes" && path != "boot_id" {
+				changed = append(changed, "description."+path)
+			}
 		}
 	}
 	a.changed(changed)

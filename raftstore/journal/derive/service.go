@@ -85,7 +85,7 @@ func rebalanceEvents(d *diff, s subject, old, now *clusterpb.Service) {
 	switch was, is := rollout.IsRebalancing(old), rollout.IsRebalancing(now); {
 	case r.GetRestart() != "":
 		if t := latest(d, r.GetRestart(), (*state.State).Task); t != nil && is && !was {
-			d.add(taskSubject(d, t), "restart", "", nil)
+			d.add(taskSubject(d, t), event.Restart, "", nil)
 		} else if t != nil && was && r.GetErr() != "" {
 			d.add(taskSubject(d, t), "restart: failed", r.GetErr(), nil)
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/muster/muster/cli/internal/migrate"
 	"github.com/muster/muster/cli/internal/notify"
 	"github.com/muster/muster/cli/internal/route"
+	"github.com/muster/muster/cli/internal/timeline"
 	"github.com/muster/muster/cli/logs"
 	"github.com/muster/muster/cli/network"
 	"github.com/muster/muster/cli/node"
@@ -53,7 +54,7 @@ func Root(env *command.Env, more ...*cobra.Command) *cobra.Command {
 		stack.New(env), stats.New(env), audit.NewCommand(env), notify.New(env),
 		user.New(env), user.NewRole(env), user.NewToken(env), auth.New(env), contextcmd.New(env),
 		backupcmd.New(env),
-		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env), migrate.NewCommand(env),
+		dashboard.NewCommand(env), kube.New(env), findings.NewCommand(env), timeline.NewCommand(env), migrate.NewCommand(env),
 	)
 	root.AddCommand(slices.Concat(inside.Commands(env), imageShortcuts(env), delegate.Commands(env), more)...)
 	// Parse global flags before the command's own flags, because the names can collide. As in Docker, "service create"

@@ -80,6 +80,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	// The node's context carries the values of the call with which the node joined the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
+	m.recorder.BeginTerm(term)
 	if err := announce.RecordSentIndexes(term, m.cfg.Store); err != nil && term.Err() == nil {
 		m.cfg.Log.WarnContext(term, "cannot record the log index that the nodes have seen", "err", err)
 	}
@@ -109,6 +110,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	g.Go(func() error { return m.backupTests.Lead(term) })
 	g.Go(func() error { return m.imageWatcher.Lead(term) })
 	g.Go(func() error { return m.notifier.Lead(term, m.findings.Watch().Poll) })
+	g.Go(func() error { return m.recorder.Lead(term, m.findings.Watch()) })
 	g.Go(func() error {
 		return certificates.Run(term, certificates.Config{
 			Store: m.cfg.Store, Connect: m.cfg.Connect, LowWaterMark: m.dispatcher.LowWaterMark, Log: m.cfg.Log.With("part", "certificates"),

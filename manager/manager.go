@@ -40,6 +40,7 @@ import (
 	"github.com/muster/muster/manager/internal/routeapi"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	"github.com/muster/muster/manager/internal/silences"
+	"github.com/muster/muster/manager/internal/timeline"
 	"github.com/muster/muster/manager/internal/tokens"
 	volumebackup "github.com/muster/muster/manager/internal/volume/backup"
 	"github.com/muster/muster/manager/internal/volume/failover"
@@ -122,6 +123,7 @@ type Manager struct {
 	findings      *findings.Server
 	proxies       *routetraffic.Nodes
 	notifier      *notify.Notifier
+	recorder      *timeline.Recorder
 	restores      *restore.Restorer
 	backupTests   *testrun.Tester
 	imageWatcher  *imagewatch.Watcher
@@ -162,6 +164,7 @@ func New(cfg Config) (*Manager, error) {
 	m.findings.Proxies = m.proxies
 	m.findings.Own = cfg.NodeFindings
 	m.notifier = notify.New(notify.Config{Store: cfg.Store, Connect: cfg.Connect, Node: cfg.Node, Log: cfg.Log.With("part", "notify")})
+	m.recorder = timeline.NewRecorder(cfg.Store, quarantine.DirOf(cfg.Store), cfg.Log.With("part", "timeline"))
 	m.restores = restore.New(restore.Config{Store: cfg.Store, Grantors: m.grantors(), Node: cfg.Node, Log: cfg.Log.With("part", "restores")})
 	m.backupTests = testrun.New(testrun.Config{
 		Store: cfg.Store, NewestCapture: m.restores.NewestCapture, Node: cfg.Node, Log: cfg.Log.With("part", "backup tests"),
@@ -201,7 +204,7 @@ func (m *Manager) register(s grpc.ServiceRegistrar) {
 	}})
 	controlpb.RegisterRouteServiceServer(s, &routeapi.Server{Store: m.cfg.Store, LowWaterMark: m.dispatcher.LowWaterMark})
 	routestatspb.RegisterRouteStatsServiceServer(s, &routeapi.StatsServer{Store: m.cfg.Store, Nodes: m.proxies})
-	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events})
+	eventspb.RegisterEventServiceServer(s, &events.Server{Store: m.cfg.Store, Journal: m.cfg.Store.Events, Milestones: m.cfg.Store.Milestones})
 	systempb.RegisterSystemServiceServer(s, &system.Server{Store: m.cfg.Store, Node: m.cfg.Node, NamedImages: namedImages})
 	upgradepb.RegisterFormatServiceServer(s, &upgrade.Server{Store: m.cfg.Store, Ask: upgrade.AskOver(m.cfg.Node)})
 	backuppb.RegisterBackupServiceServer(s, &backup.Server{
@@ -322,6 +325,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	g.Go(func() error { return m.findings.Run(ctx) })
 	g.Go(func() error { return m.proxies.Run(ctx) })
 	g.Go(func() error { return m.quarantine.Run(ctx) })
+	g.Go(func() error { return m.recorder.Run(ctx) })
 	g.Go(func() error { return m.director.run(ctx) })
 	g.Go(func() error { //nolint:contextcheck // each term has its own context
 		for term := range m.cfg.Store.Leadership() {

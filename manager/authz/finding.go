@@ -4,10 +4,14 @@ import (
 	"slices"
 
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/finding/record"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/event"
+	eventspb "github.com/muster/muster/proto/events/v1"
 	quorumpb "github.com/muster/muster/proto/quorum/v1"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
@@ -31,9 +35,39 @@ func (f filter) canReadFinding(found *clusterpb.Finding) bool {
 			return (found.GetKey() == "" || found.GetKey() == spec.RouteName(r.GetRoute())) && f.canRead(routeOwner(f.st, r))
 		})
 	default:
-		cause := finding.CauseOf(found.GetCode())
-		return cause != whypb.Cause_CAUSE_RESTRICTION_UNENFORCED && cause != whypb.Cause_CAUSE_RECEIVER_FAILING &&
-			cause != whypb.Cause_CAUSE_CREDENTIAL_EXPIRING && !finding.IsOfContainer(found)
+		return concernsEveryone(found)
+	}
+}
+
+// concernsEveryone reports whether users with a scope may read a finding of the cluster or of a node.
+func concernsEveryone(found *clusterpb.Finding) bool {
+	cause := finding.CauseOf(found.GetCode())
+	return cause != whypb.Cause_CAUSE_RESTRICTION_UNENFORCED && cause != whypb.Cause_CAUSE_RECEIVER_FAILING &&
+		cause != whypb.Cause_CAUSE_CREDENTIAL_EXPIRING && !finding.IsOfContainer(found)
+}
+
+// seesFinding is like [filter.canReadFinding] for a finding's event, which has the labels of the subject at the time. A
+// route's event has those of the route's owner.
+func seesFinding(u *clusterpb.User, e *eventspb.Event) bool {
+	switch found := record.Finding(e); {
+	case access.AllowsAll(u, access.ReadService):
+		return true
+	case e.GetServiceName() != "":
+		return mayRead(u, access.Object{Kind: event.Service, Name: e.GetServiceName(), Labels: e.GetLabels()})
+	case found.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_VOLUME:
+		return mayRead(u, access.Object{Kind: event.Volume, Name: e.GetName(), Labels: e.GetLabels()})
+	case found.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_ROUTE:
+		return mayRead(u, access.Stack(e.GetLabels()[stack.Label]))
+	default:
+		return concernsEveryone(found)
+	}
+}
+
+// summarizeFindingEvent is like [summarizeFinding] for a finding's event.
+func summarizeFindingEvent(e *eventspb.Event) {
+	if e.GetType() == event.Finding && record.Type(e) == event.Node {
+		e.Reason = summarize(e.GetReason())
+		record.RemoveKey(e)
 	}
 }
 

@@ -77,6 +77,7 @@ func (f filter) redact(response proto.Message) {
 			summarizeProblem(m)
 		case *eventspb.Event:
 			about = m
+			summarizeFindingEvent(m)
 			if reportedByNode(m) {
 				m.Reason = summarize(m.GetReason())
 			}

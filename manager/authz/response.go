@@ -149,6 +149,8 @@ func SeesEvent(u *clusterpb.User, e *eventspb.Event) bool {
 	switch e.GetType() {
 	case event.Cluster, event.Node:
 		return true
+	case event.Finding:
+		return seesFinding(u, e)
 	case event.Image:
 		return access.AllowsAll(u, access.ReadImage)
 	case event.Task:

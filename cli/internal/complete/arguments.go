@@ -55,6 +55,7 @@ var placeholders = map[string]source{
 	"stack SERVICE":         from(stackMembers),
 	"swarm join HOST":       freeText,
 	"swarm join-token ID":   freeText,
+	"timeline NODE":         nodes,
 	"user trust NAME":       freeText,
 	"token ID":              from(credentialIDs),
 

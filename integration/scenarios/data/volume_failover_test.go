@@ -32,6 +32,7 @@ func TestFailoverAndBack(t *testing.T) {
 		o.expect("volume ls", 0, `w1 \(superseded\)`)
 		o.expect("volume backup --node w1 data", 0, "given up")
 		o.expect("events --since 1h --until 0s --filter volume=data", 0, "(?s)standby: ready.*failover: done.*copy: superseded")
+		o.expect("timeline db", 0, "(?s)node w1 +is down.*failover +volume data +failed over from w1 to w2.*node w1 +is back")
 		time.Sleep(30 * time.Second)
 		o.expectStale("the volume itself is on node w2")
 

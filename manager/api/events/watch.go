@@ -93,15 +93,20 @@ func (s *Server) newWatch(ctx context.Context, r *eventspb.WatchEventsRequest, s
 }
 
 func checkRange(r *eventspb.WatchEventsRequest, lastIndex uint64) error {
-	switch since, until := r.GetSince(), r.GetUntil(); {
+	if err := checkPeriod(r.GetSince(), r.GetUntil()); err != nil || r.GetAfter().GetIndex() <= lastIndex {
+		return err
+	}
+	return fmt.Errorf("position %s is not in this cluster's log, which ends at %d: %w",
+		event.FormatPosition(r.GetAfter()), lastIndex, errdefs.ErrInvalidArgument)
+}
+
+func checkPeriod(since, until *timestamppb.Timestamp) error {
+	switch {
 	case since != nil && !since.IsValid() || until != nil && !until.IsValid():
 		return fmt.Errorf("since and until must be times in the years 1 to 9999: %w", errdefs.ErrInvalidArgument)
 	case since != nil && until != nil && since.AsTime().After(until.AsTime()):
 		return fmt.Errorf("since (%s) must not be after until (%s): %w",
 			since.AsTime().Format(time.RFC3339), until.AsTime().Format(time.RFC3339), errdefs.ErrInvalidArgument)
-	case r.GetAfter().GetIndex() > lastIndex:
-		return fmt.Errorf("position %s is not in this cluster's log, which ends at %d: %w",
-			event.FormatPosition(r.GetAfter()), lastIndex, errdefs.ErrInvalidArgument)
 	}
 	return nil
 }

@@ -75,9 +75,12 @@ func (s *Server) Run(ctx context.Context) error {
 }
 
 // recentSurvey returns the latest survey. If a new one is due, it requests that survey and waits briefly.
-func (s *Server) recentSurvey(ctx context.Context) *survey {
+func (s *Server) recentSurvey(ctx context.Context) *survey { return s.surveyWithin(ctx, surveyPeriod) }
+
+// surveyWithin is like recentSurvey, for a caller that needs a new survey only after period.
+func (s *Server) surveyWithin(ctx context.Context, period time.Duration) *survey {
 	s.mu.Lock()
-	if s.surveyed == nil && time.Since(s.survey.started) >= surveyPeriod {
+	if s.surveyed == nil && time.Since(s.survey.started) >= period {
 		s.surveyed = make(chan struct{})
 		s.wake.Notify()
 	}

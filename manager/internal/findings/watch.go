@@ -51,7 +51,10 @@ func (s *Server) Watch() *Watcher {
 
 // Poll returns the current findings. It does not wait for unresponsive nodes.
 func (w *Watcher) Poll(ctx context.Context) Snapshot {
-	l := w.server.list(w.server.recentSurvey(ctx))
+	return w.snapshot(w.server.list(w.server.recentSurvey(ctx)))
+}
+
+func (w *Watcher) snapshot(l list) Snapshot {
 	if l.survey.started.Before(w.created) {
 		return Snapshot{Unknown: func(*clusterpb.Finding) bool { return true }}
 	}

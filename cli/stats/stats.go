@@ -61,7 +61,7 @@ the last week shows the history of services, routes, disks and volumes.`,
 		o.since, o.week.Since = s.window, s.at
 	})
 	flags.Var(fs, "until", "", "print the history before a time or a relative time, and exit", logprint.TimeKind(env), flags.Into(&o.week.Until))
-	flags.Var(fs, "step", "", "interval that each line of the history covers (default: 10s for tasks, or a line for each change)", flags.AtLeast(usage.Period), flags.Into(&o.week.Step))
+	flags.Var(fs, "step", "", "interval that each line of the history covers (default 10s for tasks, or a line for each change)", flags.AtLeast(usage.Period), flags.Into(&o.week.Step))
 	return cmd
 }
 

@@ -216,7 +216,7 @@ func (m *member) assembleWorker() (*state.DB, error) {
 		return nil, errors.Join(err, db.Close())
 	}
 	m.stats = stats.New(stats.Config{NodeName: m.node.cfg.Name, Tasks: m.worker.Observed, Meter: m.machine.Meter, Log: m.log.With("part", "stats")})
-	m.samples = m.newSampleLog()
+	m.samples = samplelog.New(m.node.cfg.sampleDir())
 	m.inside = &inside.Server{Runtime: m.machine.Inside, Controllers: m.worker.Controllers, Record: m.events.Record, Log: m.log.With("part", "inside")}
 	return db, nil
 }

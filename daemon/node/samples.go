@@ -1,8 +1,6 @@
 package node
 
 import (
-	"path/filepath"
-
 	"github.com/containerd/errdefs"
 	"google.golang.org/grpc"
 
@@ -12,11 +10,6 @@ import (
 	"github.com/muster/muster/proto/call"
 	samplespb "github.com/muster/muster/proto/samples/v1"
 )
-
-// newSampleLog returns a log in the worker's directory, so that it is deleted when the node leaves its cluster.
-func (m *member) newSampleLog() *samplelog.Log {
-	return samplelog.New(filepath.Join(m.node.cfg.workerDir(), "samples"))
-}
 
 func (m *member) sampleRecorder() *samplelog.Recorder {
 	r := &samplelog.Recorder{

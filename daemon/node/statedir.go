@@ -19,6 +19,7 @@ import (
 func (c *Config) identityDir() string { return filepath.Join(c.StateDir, "identity") }
 func (c *Config) raftDir() string     { return filepath.Join(c.StateDir, "raft") }
 func (c *Config) workerDir() string   { return filepath.Join(c.StateDir, "worker") }
+func (c *Config) sampleDir() string   { return filepath.Join(c.StateDir, "samples") }
 
 // raft returns the configuration for this node's replica of the store, without the transport.
 func (c *Config) raft(nodeID string) raftstore.Config {
@@ -90,6 +91,7 @@ func (c *Config) wipe() error {
 		address.Remove(c.StateDir),
 		store.Wipe(),
 		os.RemoveAll(c.workerDir()),
+		os.RemoveAll(c.sampleDir()),
 		divergence.Unmark(c.StateDir),
 		recovery.RemoveNotice(c.StateDir),
 		c.unmarkUnfinished(),

@@ -4,11 +4,13 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"slices"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/route/routestats"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 )
@@ -62,6 +64,10 @@ func TestTrafficClassifiesRequests(t *testing.T) {
 		})
 		if got.GetCounts().GetRequests() != requests || !proto.Equal(got.GetCounts().GetOutcomes(), tt.want) {
 			t.Errorf("%s: got %v, want the outcomes %v", host, got, tt.want)
+		}
+		totals, err := n.feed.Totals(t.Context())
+		if i := slices.IndexFunc(totals, func(t routestats.Total) bool { return t.Host == host }); i < 0 || !proto.Equal(totals[i].Counts.GetOutcomes(), tt.want) {
+			t.Errorf("%s: got the totals %v, %v; want the outcomes %v", host, totals, err, tt.want)
 		}
 	}
 }

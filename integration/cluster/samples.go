@@ -69,4 +69,4 @@ func (n *Node) disks() map[string]diskspace.Usage {
 }
 
 // SampleDir is where a node keeps its samples.
-func SampleDir(n *Node) string { return filepath.Join(n.dir, "worker", "samples") }
+func SampleDir(n *Node) string { return filepath.Join(n.dir, "samples") }

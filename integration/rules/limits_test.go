@@ -124,7 +124,7 @@ var limitSections = []struct {
 		{"Timeline", "count(raftstore/journal/milestone.MaxClosed) entries or size(raftstore/journal/milestone.maxBytes) compressed"},
 		{"Open findings in the timeline", "count(manager/internal/timeline.maxOpen)"},
 		{"Entries in one timeline", "count(manager/internal/timeline.maxEntries)"},
-		{"Resource usage history", "duration(proto/usage.Retention)"},
+		{"Resource usage history", "duration(proto/usage.Retention) per task, duration(internal/api/samples.Retention) per service"},
 		{"Tasks and services in one metrics scrape", "count(internal/metric.MaxObjects) each"},
 		{"Audit log per node", "size(daemon/auditlog.DefaultSize) by default, at most size(daemon/auditlog.MaxSize)"},
 		{"Log files per container", "count(worker/tasklog.defaultMaxFiles) files of size(worker/tasklog.defaultMaxSize) by default, at most count(proto/logdriver.maxFiles) files"},

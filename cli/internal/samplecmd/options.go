@@ -35,7 +35,7 @@ type Options struct {
 func (o *Options) AddFlags(env *command.Env, fs *pflag.FlagSet) {
 	flags.Var(fs, "since", "", "show the history since a time (03:00, 2026-01-02T15:04:05Z) or a relative time (42m, 7d)", logprint.TimeKind(env), flags.Into(&o.Since))
 	flags.Var(fs, "until", "", "show the history before a time or a relative time", logprint.TimeKind(env), flags.Into(&o.Until))
-	flags.Var(fs, "step", "", "interval that each line covers, in whole minutes (default: a line for each change)", flags.Duration, flags.Into(&o.Step))
+	flags.Var(fs, "step", "", "interval that each line covers, in whole minutes (default a line for each change)", flags.Duration, flags.Into(&o.Step))
 }
 
 // IsSet reports whether a flag selects a period.

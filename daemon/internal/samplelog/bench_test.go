@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -85,14 +86,22 @@ func BenchmarkWeek(b *testing.B) {
 			}
 			for name, sel := range map[string]*samplespb.Selector{"stack": {Stacks: []string{"shop0"}}, "all": nil} {
 				b.Run(name, func(b *testing.B) {
+					start := cpuTime()
 					for b.Loop() {
 						load(b, l, p, sel)
 					}
+					b.ReportMetric((cpuTime()-start).Seconds()/float64(b.N), "cpu-s/op")
 					b.ReportMetric(float64(bytes)/1e6, "MB/week")
 				})
 			}
 		})
 	}
+}
+
+func cpuTime() time.Duration {
+	var u syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // it fails only for invalid arguments
+	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 func load(b *testing.B, l *Log, p samples.Period, sel *samplespb.Selector) {
@@ -129,5 +138,14 @@ func transmit(b *testing.B, from, to proto.Message) {
 	data, err := proto.Marshal(from)
 	if err != nil || proto.Unmarshal(data, to) != nil {
 		b.Fatal("cannot encode a response", err)
+	}
+}
+
+// BenchmarkAppend reports the time that a node spends each minute to store 100 services and 50 routes.
+func BenchmarkAppend(b *testing.B) {
+	l, r := New(b.TempDir()), newFleet(100, 50).record(0)
+	for n := 0; b.Loop(); n++ {
+		r.minute = minute(n)
+		mustAppend(b, l, r)
 	}
 }

@@ -155,15 +155,27 @@ func (l *Log) filesIn(p samples.Period) []file {
 }
 
 // content returns the readable part of a file.
-func (l *Log) content(f file) (data []byte) {
+func (l *Log) content(f file) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if in, err := os.Open(l.path(f)); err == nil {
-		data, _ = io.ReadAll(io.LimitReader(in, maxFileBytes))
-		_ = in.Close()
-	}
+	data := readFile(l.path(f))
 	if i := slices.IndexFunc(l.open, func(o *openFile) bool { return o.file == f }); i >= 0 {
 		data = append(data, l.open[i].unwritten...)
 	}
 	return data
+}
+
+func readFile(path string) []byte {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() {
+		return nil
+	}
+	in, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer in.Close()
+	data := make([]byte, min(info.Size(), maxFileBytes))
+	n, _ := io.ReadFull(in, data)
+	return data[:n]
 }

@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// Resolution is the time span of one sample, and Retention is how long a node keeps it.
-	Resolution, Retention = time.Minute, 7 * 24 * time.Hour
+	// Resolution is the time span of one sample.
+	Resolution = time.Minute
+	// Retention is how long a node keeps a sample.
+	Retention = 7 * 24 * time.Hour
 	// WriteDelay is the time after the end of a minute by which nodes have recorded it.
 	WriteDelay = 5 * time.Second
 	// defaultSteps is the number of steps of a period without an explicit step, at most, before it is rounded.

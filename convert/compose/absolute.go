@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"path"
 	"path/filepath"
 	"slices"
@@ -16,10 +17,6 @@ import (
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/template"
 )
-
-// omittedBindsLabel is the label of a service that has lost optional bind mounts, because no node had their sources. Its
-// value is a comma-separated list of their targets. It keeps the decision for a deploy that cannot query the nodes.
-const omittedBindsLabel = "muster.omitted-binds"
 
 // absoluteSource is the source of binds that is absolute, or starts with "~".
 type absoluteSource struct {
@@ -118,7 +115,7 @@ func addAbsoluteBind(p *project, workload, v value) {
 	}
 	constraints, _ := constraint.ParseAll(readPlacement(p, workload).GetConstraints()) // validated with the service
 	s.Mounts = append(s.Mounts, hostpath.Mount{
-		Service: workload.Key(), ReadOnly: mountPoint(v).GetReadOnly(), Global: isGlobal(workload), Constraints: constraints,
+		Service: workload.Key(), ReadOnly: mountPoint(v).GetReadOnly(), Global: isGlobal(workload), Idle: isIdle(workload), Constraints: constraints,
 	})
 	switch create := v.Get("bind", "create_host_path"); {
 	case !create.IsSet() || s.Chosen != nil:
@@ -128,6 +125,12 @@ func addAbsoluteBind(p *project, workload, v value) {
 		s.MustExist = true
 	}
 	addDeployedState(p, s, workload, mountPoint(v))
+}
+
+// isIdle reports whether a deploy starts no task of a workload.
+func isIdle(workload value) bool {
+	hasSchedule := workload.Get("triggers").IsSet() || workload.Get(extension, "job", "schedule").Text() != ""
+	return hasSchedule || workload.Get("scale").Text() == "0" || workload.Get("deploy", "replicas").Text() == "0"
 }
 
 func newAbsoluteSource(p *project, v value) *absoluteSource {
@@ -163,19 +166,48 @@ func addDeployedState(p *project, s *absoluteSource, workload value, at *cluster
 	deployed := p.deploy.Deployed(p.name)
 	for _, svc := range deployed.Objects.GetServices() {
 		s.IsBound = s.IsBound || slices.ContainsFunc(pod.Mounts(svc.GetSpec().GetTask()), hostdata.Dir{Source: s.Host}.IsSourceOf)
-		if svc.GetSpec().GetName() == p.serviceName(workload.Key()) && hostdata.Lists(svc.GetSpec(), omittedBindsLabel, at) {
+		if svc.GetSpec().GetName() != p.serviceName(workload.Key()) {
+			continue
+		}
+		if hostdata.Lists(svc.GetSpec(), hostdata.OmittedBindsLabel, at) {
 			s.Substitute = hostpath.Omit
 		}
+		s.Replaces = cmp.Or(s.Replaces, s.describeStored(deployed, svc.GetSpec().GetTask(), at.GetTarget()))
 	}
 	if current := deployedBind(p, workload, at.GetTarget()); current != "" && path.Clean(current) != s.Host {
 		suffix := strings.TrimSuffix(path.Join("/", strings.TrimPrefix(s.path, projectvolume.Home)), "/")
-		s.Replaces, s.Moved = current, s.OfClient && strings.HasSuffix(current, suffix)
+		s.Replaces = "the host path " + current
+		if s.OfClient && strings.HasSuffix(current, suffix) {
+			s.Moved = current
+		}
 	}
 	tree := deployedCopy(deployed, treeName(p.name, s.path))
 	s.IsStored = layout.IsStored(p.name, s.path, deployed, tree)
 	if tree != nil && !s.IsStored {
 		s.Substitute = hostpath.Convert
 	}
+}
+
+// describeStored names the volume or the files that a task has at a target, if the source would replace them with an empty
+// directory. Otherwise it returns "".
+func (s *absoluteSource) describeStored(deployed projectvolume.Deployed, task *clusterpb.TaskSpec, target string) string {
+	for _, m := range pod.Mounts(task) {
+		switch v := m.GetVolume().GetVolume(); {
+		case m.GetTarget() != target:
+		case projectvolume.IsMount(m):
+			return "the volume for " + projectvolume.Display(projectvolume.PathOf(v))
+		case v.GetName() != "":
+			return "volume " + v.GetName()
+		}
+	}
+	for _, c := range task.GetContainers() {
+		for _, ref := range c.GetFiles() {
+			if ref.GetTarget() == target && projectvolume.IsOutside(s.path) && layout.HasContent(deployedCopy(deployed, ref.GetName())) {
+				return "the config " + ref.GetName()
+			}
+		}
+	}
+	return ""
 }
 
 // reportAbsoluteBinds reports each decision once, at the first mount of its source.
@@ -190,7 +222,7 @@ func reportAbsoluteBinds(p *project) {
 	}
 }
 
-// labelOmittedBinds sets [omittedBindsLabel].
+// labelOmittedBinds sets [hostdata.OmittedBindsLabel].
 func labelOmittedBinds(p *project, s *clusterpb.ServiceSpec, workload value) {
 	var targets []string
 	for _, v := range binds(workload) {
@@ -199,7 +231,7 @@ func labelOmittedBinds(p *project, s *clusterpb.ServiceSpec, workload value) {
 		}
 	}
 	if len(targets) > 0 {
-		s.Labels[omittedBindsLabel] = strings.Join(targets, ",")
+		s.Labels[hostdata.OmittedBindsLabel] = strings.Join(targets, ",")
 	}
 }
 

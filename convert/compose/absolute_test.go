@@ -32,7 +32,7 @@ func (b bindTrial) hosts(_ string, paths []string) project.Hosts {
 	if b.denied {
 		return project.Hosts{Denied: true}
 	}
-	hosts := project.Hosts{UsedBy: map[string]string{"/srv/used": "s_old"}}
+	hosts := project.Hosts{UsedBy: map[string]string{"/srv/used": "s_old", "/etc/used": "s_old"}}
 	for i, has := range strings.Split(b.nodes, "|") {
 		n := project.HostPaths{Reported: has != "down" && has != "old", Missing: make(map[string]*systempb.MissingPath), Node: &clusterpb.Node{
 			Description: &clusterpb.NodeDescription{Hostname: "n" + string(rune('1'+i))},
@@ -138,10 +138,18 @@ func TestAbsoluteBindsOfANewStack(t *testing.T) {
 		{mounts: "/run/app:/a", lists: "data: [/run/app]", want: "error /run/app is a socket or an interface.*"},
 
 		{mounts: "/mnt/nas/films:/f", want: "volume /mnt/nas/films, .* if a disk belongs at /mnt/nas, .*"},
-		{mounts: "/tank/films:/f", want: "volume /tank/films, .* if a disk belongs at /tank, .*"},
+		{mounts: "/tank/films:/f", want: "error .* /tank is empty on node n1.*x-muster.data"},
+		{mounts: "'/tank/films:/f:ro'", want: "error .* /tank is empty on node n1.*"},
+		{mounts: "'/etc/used:/u:ro'", want: "error .* service s_old has used it.*"},
+		{mounts: "'/etc/app:/a:ro'", nodes: "|down", want: "error .* node n2 may have it.*"},
 		{mounts: "'/nas/films:/f:ro'", want: "error .* /nas is not mounted on node n1.*"},
 		{mounts: "/srv/used:/u", want: "error .* service s_old has used it.*x-muster.data"},
-		{mounts: "/srv/a:/a, /srv/a/cache:/c", nodes: "/srv/a", want: "error /srv/a/cache .* with the host path /srv/a.*"},
+		{mounts: "'/srv/a:/a:ro', /srv/a/cache:/c", nodes: "/srv/a", want: "error /srv/a/cache .* with the host path /srv/a.*"},
+		{mounts: "/srv/a:/a, /srv/a/cache:/c", nodes: "/srv/a", want: "host /srv/a, host /srv/a/cache, .* may create it through /srv/a.*"},
+		{mounts: "/srv/a:/a, /srv/a/a.sock:/s", nodes: "/srv/a", want: "host /srv/a, host /srv/a/a.sock, .* may create it through /srv/a.*"},
+		{mounts: "/etc/app.conf:/a", more: "deploy: {replicas: 0}", want: "host /etc/app.conf, .* the deploy starts no task.*"},
+		{mounts: "/mnt/usb:/a", more: "deploy: {mode: replicated-job}, x-muster: {job: {schedule: '@daily'}}", want: "host /mnt/usb, .* starts no task.*"},
+		{mounts: "/a:/a", nodes: "|/a", more: "scale: 0, " + onFirstNode + "}, b: {image: a, volumes: [/a:/a]", want: "host /a"},
 		{mounts: "'/:/host:ro', /cache:/c", nodes: "/", want: "host /, volume /cache"},
 		{mounts: "{type: bind, source: /a, target: /a, bind: {create_host_path: false}}", want: "error .* bind.create_host_path is false.*"},
 		{mounts: "/a:/a", more: "deploy: {mode: global}", want: "error .* a global service.*"},
@@ -164,8 +172,9 @@ func TestBindsOfTheClientsPaths(t *testing.T) {
 		{mounts: ".:/a, ~/a:/b, /c:/c", want: `volume \., volume ~/a, volume /c`},
 		{mounts: "~/data:/a", nodes: "/data", want: "host /HOME/data"},
 		{mounts: "'${PWD}/conf:/a:ro'", files: "src/app/conf/a", want: "copy /a"},
-		{mounts: "'~/app/conf:/a:ro'", files: "app/conf/a", want: "copy /a, ~/app/conf is copied from this computer.*"},
-		{mounts: "'~/app/conf:/a:ro'", files: "app/conf/key", want: "error ~/app/conf/key exists only on this computer, and looks private.*"},
+		{mounts: "'~/app/conf:/a:ro'", files: "app/conf/a", want: "error ~/app/conf exists only on this computer.*"},
+		{mounts: "~/token.json:/a", files: "token.json", want: "error ~/token.json exists only on this computer.*"},
+		{mounts: "'~/app:/a:ro'", files: "app/key", lists: "upload: [~/app]", want: "copy /a, ~/app/key looks private.*"},
 		{mounts: "'~/.ssh:/a:ro'", files: ".ssh/config", want: "error ~/.ssh exists only on this computer.*x-muster.upload.*"},
 		{mounts: "~/.netrc:/a", files: ".netrc", want: "error ~/.netrc exists only on this computer.*"},
 		{mounts: "'~/Documents:/a:ro'", files: "Documents/a", want: "error ~/Documents exists only on this computer.*"},
@@ -200,6 +209,17 @@ func TestAbsoluteBindsKeepTheirDecision(t *testing.T) {
 			{mounts: "/typo:/a", want: "error /typo .* would replace the host path /a.*"},
 			{mounts: "/a:/a", lists: "data: [/a]", want: "volume /a"},
 			{mounts: "/a:/a", want: "volume /a"},
+		},
+		{
+			{mounts: "'/etc/app:/a:ro', '/run/db:/b:ro'", nodes: "/etc/app /run/db", want: "host /etc/app, host /run/db"},
+			{mounts: "'/etc/app:/a:ro', '/run/db:/b:ro'", want: "host /etc/app, host /run/db, .* stays a host path.*"},
+			{mounts: "~/a:/a", denied: true, want: "error ~/a .* would replace the host path /etc/app.*"},
+		},
+		{
+			{mounts: "'${HOME}/data:/a', './conf:/b:ro'", files: "src/app/conf/a", want: "volume ~/data, copy /b"},
+			{mounts: "/home/first/data:/a", want: "error /home/first/data .* would replace the volume for ~/data.*x-muster.data"},
+			{mounts: "'/home/first/conf:/b:ro'", want: "error /home/first/conf .* would replace the config .*"},
+			{mounts: "/home/first/data:/a", lists: "data: [/home/first/data]", want: "volume /home/first/data"},
 		},
 		{
 			{mounts: "/home/first/b:/b", nodes: "/b", want: "host /home/first/b"},

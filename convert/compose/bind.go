@@ -15,7 +15,6 @@ import (
 	"github.com/muster/muster/convert/compose/internal/hostpath"
 	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/flags"
-	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
@@ -102,8 +101,6 @@ func reportUpload(p *project, v value, upload layout.Upload) {
 		v.Warnf("%s does not exist, so an empty directory is mounted", source)
 	case hidden != nil:
 		v.Warnf("%s is copied to the nodes, and hides any version in volume %s; to mount that version, list the path in x-muster.data", source, hidden.Name)
-	case readOnly && isUnlistedOutside(p, source):
-		v.Warnf("%s is copied from this computer, not mounted from a node; to confirm that, list it in x-muster.upload", source)
 	case readOnly:
 	case upload.Database != "":
 		v.Errorf("%s contains the database file %s, but its copies on the nodes are read-only; add :ro, or list the database's directory in x-muster.data",
@@ -111,10 +108,6 @@ func reportUpload(p *project, v value, upload layout.Upload) {
 	case !slices.Contains(listedPaths(p, "upload"), layout.Path(source)):
 		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or list it in x-muster.data if it is written to", source)
 	}
-}
-
-func isUnlistedOutside(p *project, source string) bool {
-	return projectvolume.IsOutside(source) && !slices.Contains(listedPaths(p, "upload"), layout.Path(source))
 }
 
 // checkConfidential reports confidential files in the source of a project bind. The source is stored as a
@@ -131,12 +124,7 @@ func checkConfidential(p *project, v value, source string, excluded []string) {
 	isPrivate := func(info fs.FileInfo) bool {
 		return info.Name() == ".env" || info.Name() == ".git" || info.Mode().IsRegular() && info.Mode().Perm()&0o044 == 0
 	}
-	switch name := findInTree(root, excluded, isPrivate); {
-	case name == "":
-	case isUnlistedOutside(p, source):
-		v.Errorf("%s exists only on this computer, and looks private: pass it as a secret, or list %s in x-muster.upload "+
-			"to store a copy that any user who can inspect configs can read", path.Join(source, name), source)
-	default:
+	if name := findInTree(root, excluded, isPrivate); name != "" {
 		v.Warnf("%s looks private, but any user who can inspect configs can read its copy; pass it as a secret, or move it", filepath.Join(source, name))
 	}
 }

@@ -85,6 +85,8 @@ func TestUnmountedHostPathIsNeverReplaced(t *testing.T) {
 		o.setServices("", written)
 		o.expect(2, "stack deploy", "/mnt/nas/db exists on no node, but service s_a has used it")
 		o.setServices("", "/mnt/nas/new:/new")
+		o.expect(2, "stack deploy", "/mnt/nas is empty on node w1")
+		o.emptyHosts()
 		o.expect(0, "stack deploy --plan", "if a disk belongs at /mnt/nas")
 	})
 }

@@ -20,6 +20,9 @@ const (
 	// ProjectBindsLabel is the label of a service that mounts directories of its stack's project. Its value is a
 	// comma-separated list of the targets of those bind mounts.
 	ProjectBindsLabel = "muster.project-binds"
+	// OmittedBindsLabel is the label of a service that has lost optional bind mounts, because no node had their sources. Its
+	// value is a comma-separated list of their targets. It keeps the decision for a deploy that cannot query the nodes.
+	OmittedBindsLabel = "muster.omitted-binds"
 )
 
 // hostPaths describe the host itself. Files often mount them without ":ro".

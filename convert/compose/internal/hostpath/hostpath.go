@@ -31,7 +31,9 @@ const (
 type Mount struct {
 	Service          string
 	ReadOnly, Global bool
-	Constraints      []constraint.Constraint
+	// Idle is true if the deploy starts no task of the service: it has no replicas, or is a job with a schedule.
+	Idle        bool
+	Constraints []constraint.Constraint
 }
 
 // Source is a bind source, with the facts that the files and the stack's state have about it.
@@ -44,11 +46,11 @@ type Source struct {
 	// Chosen is set if the files select Keep or Convert. MustExist is true for "create_host_path: false".
 	Chosen    *Action
 	MustExist bool
-	// IsBound is true if the stack mounts Host. Replaces is another host path that it mounts at one of the targets, and
-	// Moved is true if that is the same path of another client.
+	// IsBound is true if the stack mounts Host. Replaces describes other content that it mounts at one of the targets.
 	IsBound  bool
 	Replaces string
-	Moved    bool
+	// Moved is the host path that the stack mounts for the same path of another client, if there is one.
+	Moved string
 	// IsStored is true if the stack has a volume or an upload for the path.
 	IsStored bool
 	// Substitute is the stack's current treatment of a missing read-only path: Convert or Omit. Otherwise it is Keep.
@@ -70,13 +72,18 @@ type Decision struct {
 func Decide(sources []*Source, hosts project.Hosts) []Decision {
 	decisions := make([]Decision, len(sources))
 	for i, s := range sources {
-		decisions[i] = query{s, hosts, isOptional(s, sources)}.decide()
+		decisions[i] = query{s, hosts, isOptional(s, sources), isIdle(s, sources)}.decide()
 	}
 	// A volume would separate the path from a host path that the application expects in the same tree.
 	for i, s := range sources {
 		for j, other := range sources {
-			isNew := decisions[i].Action == Convert && s.Chosen == nil && !s.IsStored
-			if isNew && decisions[j].Action == Keep && isDataDir(other.Host) && overlaps(s.Host, other.Host) {
+			isReplaced := decisions[i].Action != Keep && s.Chosen == nil && !s.IsStored
+			sharesTree := decisions[j].Action == Keep && isDataDir(other.Host) && overlaps(s.Host, other.Host)
+			switch {
+			case !isReplaced || !sharesTree:
+			case other.isWritten() && decisions[j].Host == "":
+				decisions[i] = s.warn(Keep, "is missing, but stays a host path, because a task may create it through %s", other.Name)
+			case decisions[i].Action == Convert:
 				decisions[i] = s.reject("exists on no node, but shares a directory tree with the host path %s: create it on the node", other.Name)
 			}
 		}
@@ -84,10 +91,17 @@ func Decide(sources []*Source, hosts project.Hosts) []Decision {
 	return decisions
 }
 
+// isIdle reports whether the deploy starts no task that mounts a source, or a path above or below it.
+func isIdle(s *Source, all []*Source) bool {
+	return !slices.ContainsFunc(all, func(other *Source) bool {
+		return overlaps(s.Host, other.Host) && slices.ContainsFunc(other.Mounts, func(m Mount) bool { return !m.Idle })
+	})
+}
+
 type query struct {
 	*Source
-	hosts    project.Hosts
-	optional bool
+	hosts          project.Hosts
+	optional, idle bool
 }
 
 // decide lets the user's choice and the stack's state take precedence over the nodes' files, which come and go.
@@ -101,18 +115,28 @@ func (q query) decide() Decision {
 		return Decision{Action: *q.Chosen}
 	case q.IsBound:
 		return q.decideBound(eligible)
-	case q.Moved && (cannotBind || eligible.isAbsent()):
-		d := q.warn(Keep, "stays the host path %s, which the stack already mounts%s", q.Replaces, q.alternative())
-		d.Host = q.Replaces
+	case q.Moved != "" && (cannotBind || eligible.isAbsent()):
+		d := q.warn(Keep, "stays the host path %s, which the stack already mounts%s", q.Moved, q.alternative())
+		d.Host = q.Moved
 		return d
 	case q.IsStored && len(eligible.found) > 0:
 		return q.warn(Convert, "exists on %s, but the stack keeps the data that it stores for this path; "+
 			"to mount the host path instead, list it in x-muster.host, and otherwise in x-muster.data or x-muster.upload", nodes(eligible.found))
-	case q.IsStored, cannotBind && q.OfClient:
+	case q.IsStored, cannotBind && q.OfClient && q.Replaces == "":
 		return Decision{Action: Convert}
+	case cannotBind && q.OfClient:
+		return q.reject("is new, and would replace %s: correct it", q.Replaces)
 	case len(eligible.found) > 0:
 		return q.decideFound()
-	case q.optional && (q.Substitute == Omit || len(eligible.missing) > 0 && len(eligible.unknown) == 0):
+	}
+	return q.decideNotFound(eligible)
+}
+
+// decideNotFound decides for a path without stored data that no eligible node has reported.
+func (q query) decideNotFound(eligible survey) Decision {
+	isReportedMissing := len(eligible.missing) > 0 && len(eligible.unknown) == 0
+	switch {
+	case q.optional && (q.Substitute == Omit || isReportedMissing && !isDataDir(q.Host)):
 		return q.omit()
 	case q.Substitute == Convert && !q.isWritten():
 		return Decision{Action: Convert}
@@ -120,18 +144,21 @@ func (q query) decide() Decision {
 		return q.warn(Keep, "does not exist on %s, and %s did not report its paths, so it stays a host path%s", nodes(eligible.missing), nodes(eligible.unknown), q.alternative())
 	case len(eligible.missing) == 0:
 		return Decision{}
+	case q.idle:
+		return q.warn(Keep, "is missing, but stays a host path, because the deploy starts no task that mounts it%s", q.alternative())
 	case len(eligible.down) > 0:
 		return q.reject("exists on no connected node, but %s may have it: start or remove the node, or list the path in x-muster.host", nodes(eligible.down))
 	}
 	return q.decideMissing()
 }
 
-// decideBound never converts: the path may be on a disk that is not mounted, or on a server that was lost.
+// decideBound never converts: the path may be on a disk that is not mounted, or on a server that was lost. A
+// directory below /run is missing while its daemon is stopped.
 func (q query) decideBound(eligible survey) Decision {
 	switch {
 	case !eligible.isAbsent():
 		return Decision{}
-	case q.optional:
+	case q.optional && !isDataDir(q.Host) && !isInterface(q.Host):
 		return q.omit()
 	}
 	return q.warn(Keep, "exists on no node, but stays a host path, because the stack already mounts it; new tasks cannot start until you restore it%s", q.alternative())
@@ -140,7 +167,7 @@ func (q query) decideBound(eligible survey) Decision {
 // decideFound checks that each service can reach a node that has the path.
 func (q query) decideFound() Decision {
 	for _, m := range q.Mounts {
-		if q.survey(m).isAbsent() {
+		if !m.Idle && q.survey(m).isAbsent() {
 			return q.rejectElsewhere(m)
 		}
 	}
@@ -166,12 +193,16 @@ func (q query) decideMissing() Decision {
 	case user != "":
 		return q.reject("exists on no node, but service %s has used it: mount its disk, or create it on the node", user)
 	case q.Replaces != "":
-		return q.reject("exists on no node, and would replace the host path %s: correct it, or create it on the node", q.Replaces)
+		return q.reject("exists on no node, and would replace %s: correct it, or create it on the node", q.Replaces)
+	case q.optional:
+		return q.omit()
+	case all.empty != "" && !q.OfClient:
+		return q.reject("exists on no node, and %s, like the mount point of a missing disk: mount the disk, or create the path", all.empty)
 	case slices.ContainsFunc(q.Mounts, func(m Mount) bool { return m.Global && !m.ReadOnly }):
 		return Decision{Action: Reject, Message: q.Name + " exists on no node, and a global service cannot share one volume: use a named volume, or set bind.create_host_path"}
 	}
 	d := Decision{Action: Convert}
-	if disk := diskOf(q.Host, all.emptyParents); disk != "" && q.isWritten() && !q.OfClient {
+	if disk := diskOf(q.Host); disk != "" && q.isWritten() && !q.OfClient {
 		d = q.warn(Convert, "exists on no node, so it is stored in a volume; if a disk belongs at %s, mount the disk, and list the path in x-muster.host", disk)
 	}
 	d.Inferred = true
@@ -217,12 +248,7 @@ func nodes(names []string) string {
 func overlaps(a, b string) bool { return hostdata.Within(a, b) || hostdata.Within(b, a) }
 
 // diskOf returns the directory at which a disk for a missing path would usually be mounted, or "".
-func diskOf(host string, emptyParents []string) string {
-	for _, parent := range emptyParents {
-		if !slices.Contains(strings.Fields(emptyByDefault), parent) {
-			return parent
-		}
-	}
+func diskOf(host string) string {
 	if parts := strings.SplitN(host, "/", 4); len(parts) > 2 && (parts[1] == "mnt" || parts[1] == "media") {
 		return strings.Join(parts[:3], "/")
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
@@ -14,9 +15,8 @@ type survey struct {
 	found, missing []string
 	// down are not connected. unknown are connected but have not reported, like a node of an older release.
 	down, unknown []string
-	// unmounted describes a file system that is missing on the way to the path.
-	unmounted    string
-	emptyParents []string
+	// unmounted describes a file system that is missing on the way to the path, and empty an empty parent directory.
+	unmounted, empty string
 }
 
 // isAbsent reports whether there are nodes, and each has reported that the path is missing.
@@ -44,8 +44,8 @@ func (q query) survey(mounts ...Mount) (s survey) {
 		if at := missing.GetUnmounted(); at != "" {
 			s.unmounted = fmt.Sprintf("%s is not mounted on node %s", at, name)
 		}
-		if parent := missing.GetEmptyParent(); parent != "" {
-			s.emptyParents = append(s.emptyParents, parent)
+		if parent := missing.GetEmptyParent(); parent != "" && !slices.Contains(strings.Fields(emptyByDefault), parent) {
+			s.empty = fmt.Sprintf("%s is empty on node %s", parent, name)
 		}
 	}
 	return s

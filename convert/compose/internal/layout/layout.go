@@ -120,7 +120,7 @@ func (l *Layout) addStoredRoots(mounted []string) {
 func IsStored(stack, p string, deployed project.Deployed, tree []byte) bool {
 	l := &Layout{in: Input{Stack: stack, Deployed: deployed}, roots: make(map[string]*project.Volume)}
 	l.addStoredRoots([]string{p})
-	return l.rootOf(p) != nil || hasContent(tree)
+	return l.rootOf(p) != nil || HasContent(tree)
 }
 
 func (l *Layout) addRoot(p string, isFile bool) {
@@ -179,7 +179,7 @@ func (l *Layout) isFile(p string) bool {
 
 // hasCopy reports whether the stack has an upload of the path. An empty directory does not count: it only stood in for
 // a path that no service wrote to.
-func (l *Layout) hasCopy(p string) bool { return hasContent(l.in.Copies[p]) }
+func (l *Layout) hasCopy(p string) bool { return HasContent(l.in.Copies[p]) }
 
 // Location is a place in a volume.
 type Location struct {

@@ -7,7 +7,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/proto/configtree"
@@ -59,22 +58,18 @@ func (l *Layout) Upload(p string) (u Upload, err error) {
 	return u, err
 }
 
-// mayUpload reports whether the client's files at a path may be copied to the cluster. An absolute path was meant for
-// the nodes. In the home directory, hidden paths such as ~/.ssh and entire folders such as ~/Documents are personal.
+// mayUpload reports whether the client's files at a path may be copied to the cluster. A path outside the project was
+// meant for the nodes, and the client's files there may be personal.
 func (l *Layout) mayUpload(p string) bool {
-	if !project.IsOutside(p) || slices.Contains(l.in.Upload, p) || l.hasCopy(p) {
-		return true
-	}
-	isFolder := strings.Count(p, "/") < 2 && !l.isFile(p)
-	return !path.IsAbs(p) && !strings.Contains(p, "/.") && !isFolder
+	return !project.IsOutside(p) || slices.Contains(l.in.Upload, p)
 }
 
 func directory(name string) configtree.Entry {
 	return configtree.Entry{Path: name, Type: fs.ModeDir, Executable: true}
 }
 
-// hasContent reports whether a tree is a file, or a directory with more than placeholders.
-func hasContent(tree []byte) bool {
+// HasContent reports whether a tree is a file, or a directory with more than placeholders.
+func HasContent(tree []byte) bool {
 	entries, _ := configtree.Parse(tree) // fails if there is no tree
 	return slices.ContainsFunc(entries, func(e configtree.Entry) bool {
 		return !e.Type.IsDir() && !isListed(placeholders, path.Base(e.Path))

@@ -14,8 +14,11 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/textfile"
+	"github.com/muster/muster/internal/volume/hostdata"
+	"github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/stack"
 )
 
@@ -71,22 +74,47 @@ func loadEditor(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) 
 }
 
 // fill puts the stored source into the form. It uses an export instead on request, or unless the source is one file that
-// refers to no other.
+// refers to no other, and whose bind mounts were deployed as written.
 func (e *editor) fill(ctx context.Context, r *ui.Request, stored source, live *clusterpb.ObjectSet) (err error) {
 	var files []submittedFile
 	for _, f := range stored.GetFiles() {
 		files = append(files, submittedFile{f.GetName(), string(textfile.Decode(f.GetContent()))})
 	}
 	if len(files) == 1 && r.Param("export") == "" {
-		_, err := stored.load(ctx, r.Name, files[0].Text, stored.maskedVariables())
-		if !errdefs.IsInvalidArgument(err) {
-			e.Text, e.Variables = files[0].Text, stored.maskedVariables()
+		switch loaded, err := stored.load(ctx, r.Name, files[0].Text, stored.maskedVariables()); {
+		case errdefs.IsInvalidArgument(err):
+		case err != nil:
 			return err
+		case !hasReplacedBinds(loaded.Objects, live):
+			e.Text, e.Variables = files[0].Text, stored.maskedVariables()
+			return nil
 		}
 	}
 	e.Exported, e.Submitted = true, files
 	e.Text, err = export(r.Name, live)
 	return err
+}
+
+// hasReplacedBinds reports whether "stack deploy" has replaced or omitted a declared bind mount. A deploy from the editor
+// would mount the host path, which lacks the data.
+func hasReplacedBinds(declared, live *clusterpb.ObjectSet) bool {
+	specs := make(map[string]*clusterpb.ServiceSpec)
+	for _, s := range live.GetServices() {
+		specs[s.GetSpec().GetName()] = s.GetSpec()
+	}
+	return slices.ContainsFunc(declared.GetServices(), func(s *clusterpb.DeclaredService) bool {
+		return slices.ContainsFunc(pod.Mounts(s.GetSpec().GetTask()), func(m *clusterpb.Mount) bool {
+			return m.GetBind() != nil && replacesBind(specs[s.GetSpec().GetName()], m)
+		})
+	})
+}
+
+func replacesBind(s *clusterpb.ServiceSpec, bind *clusterpb.Mount) bool {
+	isVolume := func(m *clusterpb.Mount) bool { return m.GetTarget() == bind.GetTarget() && project.IsMount(m) }
+	isCopy := func(ref *clusterpb.FileReference) bool { return ref.GetTarget() == bind.GetTarget() }
+	return hostdata.Lists(s, hostdata.OmittedBindsLabel, bind) || slices.ContainsFunc(s.GetTask().GetContainers(), func(c *clusterpb.ContainerSpec) bool {
+		return slices.ContainsFunc(c.GetMounts(), isVolume) || slices.ContainsFunc(c.GetFiles(), isCopy)
+	})
 }
 
 // export returns a stack's compose file. Secrets, and configs that cannot be edited as text, are declared external so

@@ -311,7 +311,7 @@ func (m *Manager) Health() quorumpb.HealthServiceServer { return m.findings }
 
 // History returns the server of the nodes' samples, which needs no leader.
 func (m *Manager) History() samplespb.HistoryServiceServer {
-	return &history.Server{State: m.cfg.Store.State, Events: m.cfg.Store.Events, Dial: m.cfg.Node}
+	return &history.Server{State: m.cfg.Store.State, Events: m.cfg.Store.Events, Milestones: m.cfg.Store.Milestones, Dial: m.cfg.Node}
 }
 
 // Suspect passes on a hint from gossip that a node is not responding.

@@ -104,7 +104,7 @@ func TestSamplesShowTheNight(t *testing.T) {
 		if out := n.RunWithInput("m1", "", "stack stats shop", 0, "web"); strings.Contains(out, "shop_other") {
 			t.Errorf("a service without a stack is shown in a stack:\n%s", out)
 		}
-		t.Log(n.RunWithInput("m1", "", "stats --since 2h", 0, ""))
+		n.expect("m1", "stats --since 2h", 0, `(?s)^SERVICE .*\nROUTE .*\nDISK .*\nVOLUME `)
 		n.expect("m1", "service stats "+c.Service("db").GetId()[:12], 0, `\ndb `)
 		n.expect("w1", "stats --since 2h self", 0, `\nweb `)
 		n.expect("w1", "stats --since 2h", 1, "this node is a worker")

@@ -55,7 +55,8 @@ func (m *Merger) AddGaps(n Node, gaps []*samplespb.Gap) {
 		for step := m.period.Index(start); step < len(missing) && m.period.At(step).Before(end); step++ {
 			missing[step] += earlier(end, m.period.At(step+1)).Sub(later(start, m.period.At(step)))
 		}
-		if start = later(start, firstMinute); start.Before(end) {
+		// The minute in which a node joins is always partial, so it counts only as part of a longer gap.
+		if start = later(start, n.JoinedAt.Truncate(Resolution)); start.Before(end) && end.After(firstMinute) {
 			m.gaps = append(m.gaps, &samplespb.Gap{
 				NodeId: n.ID, NodeName: n.Name, Start: timestamppb.New(start), End: timestamppb.New(end),
 				Reason: text.Clean(g.GetReason(), text.MaxObserved), OnlyRoutes: g.GetOnlyRoutes(),

@@ -70,3 +70,13 @@ func TestRouteHasZerosOnlyWhereANodeHasCounted(t *testing.T) {
 		t.Errorf("got %v with the gaps %v", route, h.Gaps)
 	}
 }
+
+func TestGapOfADownNodeIncludesItsFirstMinute(t *testing.T) {
+	p := Period{Start: time.Unix(0, 0), End: time.Unix(300, 0), Step: time.Minute}
+	m := NewMerger(p)
+	m.AddGaps(Node{ID: "new", JoinedAt: time.Unix(90, 0)}, []*samplespb.Gap{Period{Start: p.Start, End: p.At(2)}.Gap("no samples")})
+	m.AddGaps(Node{ID: "down", JoinedAt: time.Unix(90, 0)}, []*samplespb.Gap{p.Gap("down")})
+	if len(m.gaps) != 1 || m.gaps[0].GetNodeId() != "down" || !m.gaps[0].GetStart().AsTime().Equal(p.At(1)) {
+		t.Errorf("got %v", m.gaps)
+	}
+}

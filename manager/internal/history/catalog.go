@@ -107,7 +107,7 @@ func (c catalog) complete(s *samplespb.Subject, sel *samplespb.Selector) bool {
 	case s.GetBalancer():
 		s.Labels = nil
 		return samples.Selects(sel, s)
-	default: // the journal has dropped the event, so no scope by stack or label covers the service
+	default: // the event has been dropped, so no scope by stack or label covers the service
 		s.Labels, s.Stack = nil, ""
 		return samples.MaySelect(sel, s)
 	}

@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/proto/lifecycle"
 	samplespb "github.com/muster/muster/proto/samples/v1"
 	"github.com/muster/muster/raftstore/journal"
+	"github.com/muster/muster/raftstore/journal/milestone"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -40,8 +41,9 @@ const (
 type Server struct {
 	samplespb.UnimplementedHistoryServiceServer
 
-	State  func() *state.State
-	Events *journal.Journal
+	State      func() *state.State
+	Events     *journal.Journal
+	Milestones *milestone.Log
 	// Dial prepares a connection to the control port of a node.
 	Dial func(id, addr string) (*grpc.ClientConn, error)
 
@@ -59,7 +61,7 @@ func (s *Server) GetHistory(r *samplespb.GetHistoryRequest, stream samplespb.His
 	if err != nil {
 		return err
 	}
-	known := catalog{st: st, removed: s.removals.update(s.Events.View(), time.Now())}
+	known := catalog{st: st, removed: s.removals.update(s.Events.View(), s.Milestones.Saved(), time.Now())}
 	sel := known.expand(r.GetSelector())
 	q := &query{period: p, selector: sel, merger: samples.NewMerger(p)}
 	g, ctx := errgroup.WithContext(stream.Context())

@@ -97,7 +97,7 @@ func isCommandLine(line string) bool {
 }
 
 func newRoot() *cobra.Command {
-	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard}
+	env := &command.Env{In: strings.NewReader(""), Out: io.Discard, Err: io.Discard, Now: time.Now}
 	root := cli.Root(env, daemon.NewCommand("test"))
 	root.InitDefaultCompletionCmd()
 	return root

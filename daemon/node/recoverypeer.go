@@ -140,7 +140,9 @@ func (s *recoveryPeer) ListLoggedEvents(_ context.Context, req *recoverypb.ListL
 		return nil, call.WithReason(fmt.Errorf("this node is a worker, which has no log: %w", errdefs.ErrFailedPrecondition), call.ReasonOnWorker)
 	}
 	events, err := raftstore.RecordedEvents(s.member.store, req.GetAfter())
-	events = slices.DeleteFunc(events, func(e *eventspb.Event) bool { return e.GetType() == event.Task || e.GetType() == event.Audit })
+	events = slices.DeleteFunc(events, func(e *eventspb.Event) bool { // their loss is not that of a user's change
+		return slices.Contains([]string{event.Task, event.Audit, event.Finding}, e.GetType()) || e.GetAction() == event.Leader
+	})
 	return &recoverypb.ListLoggedEventsResponse{Events: events[max(0, len(events)-recovery.MaxEvents):]}, err
 }
 

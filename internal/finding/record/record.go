@@ -4,6 +4,7 @@ package record
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"strings"
 	"time"
@@ -29,6 +30,12 @@ const (
 
 // Overflow is the code of a finding that stands for those that exceed the limit of the record.
 const Overflow = "too-many-findings"
+
+// OverflowOf returns the finding with the code [Overflow]. It is an error, because the others may be.
+func OverflowOf(cluster *clusterpb.FindingSubject, limit int) *clusterpb.Finding {
+	cause := fmt.Sprintf("more than %d findings are open, so others are not recorded", limit)
+	return &clusterpb.Finding{Code: Overflow, Subject: cluster, Severity: finding.SeverityError, Cause: cause}
+}
 
 // The attributes of a finding's event.
 const (

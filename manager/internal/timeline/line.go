@@ -9,7 +9,6 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/finding/record"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/event"
@@ -70,11 +69,8 @@ func (l line) entries() []*eventspb.TimelineEntry {
 	if e.GetType() == event.Finding {
 		return l.findingEntries(entry)
 	}
-	entry.By, entry.Description = e.GetBy(), l.describe()
+	entry.By, entry.Description, entry.Severity = e.GetBy(), l.describe(), milestone.SeverityOf(e)
 	entry.Revision, _ = strconv.ParseUint(e.GetAttributes()[milestone.Revision], 10, 64) // most events have none
-	if e.GetAttributes()[milestone.Failed] != "" {
-		entry.Severity = finding.SeverityError
-	}
 	if l.GetRepeats() > 0 {
 		entry.EndedAt = milestone.Latest(l.Milestone).GetTime()
 	}

@@ -128,7 +128,7 @@ func (r Reader) entries(lines []line, p period) (entries []*eventspb.TimelineEnt
 		reason = fmt.Sprintf("only the newest %d entries are listed: select a shorter period", maxEntries)
 	}
 	start := later(p.since, r.State.Cluster().GetCreatedAt().AsTime())
-	if since == nil || !since.AsTime().After(start) {
+	if since == nil || !since.AsTime().After(start) || !p.overlaps(start, since.AsTime()) {
 		return entries
 	}
 	at, _ := slices.BinarySearchFunc(entries, start, func(e *eventspb.TimelineEntry, t time.Time) int { return e.GetTime().AsTime().Compare(t) })

@@ -38,8 +38,8 @@ type Recorder struct {
 	marker  string
 	log     *slog.Logger
 	created time.Time
-	// marked is the time of the marker before this process changed it. It is zero if there was none.
-	marked time.Time
+	// lastLed is the end of this process's last term. Before its first, it is the time of the marker, if there is one.
+	lastLed time.Time
 }
 
 // NewRecorder returns a Recorder that keeps its marker in dir, or has none if dir is empty.
@@ -49,7 +49,7 @@ func NewRecorder(store *raftstore.Store, dir string, log *slog.Logger) *Recorder
 		r.marker = filepath.Join(dir, markerName)
 	}
 	if info, err := os.Stat(r.marker); err == nil {
-		r.marked = info.ModTime()
+		r.lastLed = info.ModTime()
 	}
 	return r
 }
@@ -94,7 +94,7 @@ func (r *Recorder) BeginTerm(term context.Context) {
 
 // lastLeader returns the latest time before this term at which the cluster is known to have had a leader.
 func (r *Recorder) lastLeader(st *state.State) time.Time {
-	times := []time.Time{raftstore.StatsOf(r.store).LastLeader, r.marked}
+	times := []time.Time{raftstore.StatsOf(r.store).LastLeader, r.lastLed}
 	if st.Time.Before(r.created) { // a later command may belong to this term
 		times = append(times, st.Time)
 	}
@@ -117,6 +117,7 @@ func (r *Recorder) Lead(term context.Context, w *findings.Watcher) error {
 		r.propose(term, notes...)
 		return isPending
 	})
+	r.lastLed = time.Now() // raft does not notice a term that ends because of a stalled disk
 	return nil
 }
 

@@ -174,7 +174,7 @@ func TestMarkerOutlastsTheProcess(t *testing.T) {
 			if err := touch(filepath.Join(dir, markerName)); err != nil {
 				t.Fatal(err)
 			}
-			if got := NewRecorder(nil, dir, slog.Default()).marked; !got.Equal(time.Now()) {
+			if got := NewRecorder(nil, dir, slog.Default()).lastLed; !got.Equal(time.Now()) {
 				t.Errorf("the marker has the time %s", got)
 			}
 		}

@@ -2,11 +2,9 @@ package timeline
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/finding/record"
 	"github.com/muster/muster/manager/internal/findings"
 	"github.com/muster/muster/manager/why/judge"
@@ -88,10 +86,7 @@ func (t *tracker) observe(st *state.State, current []*clusterpb.Finding) {
 		h.current, h.previous = nil, h.current.GetSeverity()
 	}
 	if t.isFull {
-		current = append(slices.Clip(current), &clusterpb.Finding{
-			Code: record.Overflow, Subject: judge.ClusterSubject(st), Severity: finding.SeverityError,
-			Cause: fmt.Sprintf("more than %d findings are open, so others are not recorded", maxOpen),
-		})
+		current = append(slices.Clip(current), record.OverflowOf(judge.ClusterSubject(st), maxOpen))
 	}
 	for _, f := range current {
 		if h := t.of(record.ID(f)); f.GetSeverity() > h.current.GetSeverity() {

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/finding/record"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 )
@@ -44,8 +46,8 @@ const (
 const (
 	// Revision is the number of the stack's revision that has made a change.
 	Revision = "revision"
-	// Failed is set if the summary describes a failure.
-	Failed = "failed"
+	// attrFailed is set if the summary describes a failure.
+	attrFailed = "failed"
 )
 
 // KindOf returns the kind of a milestone's event.
@@ -55,6 +57,14 @@ func KindOf(e *eventspb.Event) eventspb.TimelineEntry_Kind {
 	}
 	name, _, _ := strings.Cut(e.GetAction(), ":")
 	return eventspb.TimelineEntry_Kind(eventspb.TimelineEntry_Kind_value["KIND_"+strings.ToUpper(name)])
+}
+
+// SeverityOf returns the severity of a summary, which is unset unless it describes a failure.
+func SeverityOf(e *eventspb.Event) clusterpb.Finding_Severity {
+	if e.GetAttributes()[attrFailed] == "" {
+		return 0
+	}
+	return finding.SeverityError
 }
 
 // Latest returns the newest event of a milestone.

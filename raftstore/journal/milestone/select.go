@@ -80,7 +80,7 @@ func observation(e *eventspb.Event, action, description string) *eventspb.Event 
 // failure is an observation of a failure.
 func failure(e *eventspb.Event, action, description string) *eventspb.Event {
 	s := observation(e, action, description)
-	s.Attributes[Failed] = "true"
+	s.Attributes[attrFailed] = "true"
 	return s
 }
 

@@ -163,7 +163,7 @@ func TestVolumeBackupFindings(t *testing.T) {
 		o.expect("volume backups check data", 1, "the check of the backups of volume data failed")
 		o.AwaitFindings("backup-check-failed:data")
 		o.expect("events --since 1h --until 0s --filter type=volume", 0, "(?s)backup: failed.*backup: stored.*backup-check: failed")
-		o.expect("timeline db", 0, "(?s)backup +volume data +failed: [^\n]*quota exceeded.*volume-backup-failed: .*backup +volume data +stored.*the check failed")
+		o.expect("timeline", 0, "(?s)backup +volume data +failed: [^\n]*quota exceeded.*volume-backup-failed: .*backup +volume data +stored.*the check failed")
 
 		o.PowerOff(o.Nodes["w1"])
 		time.Sleep(15 * time.Second)

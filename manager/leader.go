@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/manager/internal/silences"
 	"github.com/muster/muster/manager/internal/tokens"
 	"github.com/muster/muster/manager/internal/trafficcheck"
+	"github.com/muster/muster/manager/internal/volume/restriction"
 	"github.com/muster/muster/manager/internal/volume/standby"
 	"github.com/muster/muster/manager/login"
 	"github.com/muster/muster/manager/membership"
@@ -59,6 +60,7 @@ func controllers(s *state.State, grants *grant.Ledger, freed *quarantine.Tracker
 		volumes.ControllerWith(grants),           // moves volumes; stops the tasks of moving or draining volumes
 		placement,                                // places tasks and assigns their addresses
 		standby.Controller(),                     // orders nodes to keep standbys of volumes
+		restriction.Controller(),                 // records the restricted writers of volumes
 		reaper.Controller(),                      // deletes old task history
 		stacks.Controller(),                      // removes objects that stacks no longer need
 		removedfiles.Controller(),                // deletes removed secrets and configs that nothing needs

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -57,6 +58,8 @@ type details struct {
 	Protection protectionDetails `json:",omitzero"`
 	// ExpiresAt is set for an anonymous volume that has outlasted its task.
 	ExpiresAt time.Time `json:",omitzero"`
+	// RestrictedBy are the admin-only services that have written to the volume.
+	RestrictedBy []string `json:",omitempty"`
 }
 
 type protectionDetails struct {
@@ -88,6 +91,7 @@ func shape(v catalog.Volume) details {
 	if at := anonymous.Of(v.VolumeView).GetExpiresAt(); at != nil {
 		out.ExpiresAt = at.AsTime()
 	}
+	out.RestrictedBy = restrictedBy(v)
 	if at := v.GetBackup().GetLastSuccess().GetAt(); at != nil {
 		out.Protection.LastBackup = at.AsTime()
 	}
@@ -106,11 +110,19 @@ func shape(v catalog.Volume) details {
 	return out
 }
 
+func restrictedBy(v catalog.Volume) (services []string) {
+	for _, w := range v.GetRestrictedBy() {
+		services = append(services, w.GetService())
+	}
+	return slices.Compact(services)
+}
+
 func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	line := render.Fields(w)
 	s := v.GetVolume().GetSpec()
 	line("Name", s.GetName())
 	line("Origin", anonymous.Describe(v.VolumeView))
+	line("Restricted by", strings.Join(restrictedBy(v), ", "))
 	line("Labels", strings.Join(human.Pairs(s.GetLabels()), " "))
 	line("Options", strings.Join(human.Pairs(s.GetOptions()), " "))
 	p := v.GetVolume().GetPolicy()

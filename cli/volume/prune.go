@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/containerd/errdefs"
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
@@ -16,6 +17,7 @@ import (
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/held"
+	"github.com/muster/muster/internal/volume/restrict"
 )
 
 func newPruneCommand(env *command.Env) *cobra.Command {
@@ -58,8 +60,10 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force
 		return nil
 	}
 	var names []string
+	isRestricted := make(map[string]bool)
 	for _, v := range unused {
 		names = append(names, v.Name())
+		isRestricted[v.Name()] = len(v.GetRestrictedBy()) > 0 || restrict.IsAdminOnly(v.GetVolume().GetSpec().GetLabels())
 	}
 	if !force && !env.Agreed(ctx, "No service mounts these volumes:", names, "Remove them and their data?") {
 		return errors.New("no volume was removed")
@@ -67,10 +71,11 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force
 	fmt.Fprintln(env.Out, "Deleted Volumes:")
 	return noun.ForEach(names, func(name string) error {
 		err := remove(ctx, env, volumes, name, false)
-		if held.IsRefusal(err) {
+		isSpared := isRestricted[name] && errdefs.IsPermissionDenied(err)
+		if held.IsRefusal(err) || isSpared {
 			env.Warn(fmt.Sprintf("skipped volume %s: %s", name, command.Text(err)))
 		}
-		if filter.LostRace(err) {
+		if filter.LostRace(err) || isSpared {
 			return nil
 		}
 		if err == nil {

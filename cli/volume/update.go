@@ -38,7 +38,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	wordFlag(cmd, "scope", "keep all tasks that use the volume on its node", &r.Scope, clusterpb.VolumePolicy_SCOPE_SINGLE)
 	protectionFlags(cmd, &r.AddLabels, &r.RemoveLabels)
 	flags.Repeatable(flags.Var(fs, "label-add", "", "add or replace a volume label", flags.Label, put(&r.AddLabels)))
-	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a volume label by its key", flags.Name, flags.Append(&r.RemoveLabels)))
+	flags.Repeatable(flags.Var(fs, "label-rm", "", "remove a volume label by its key; muster.admin-only releases the volume of an admin-only service", flags.Name, flags.Append(&r.RemoveLabels)))
 	flags.On(fs, &detach, "detach", "d", "do not wait for the tasks of a drained volume to stop")
 	return cmd
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/manager/internal/accounts"
+	"github.com/muster/muster/manager/internal/privilege"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
@@ -24,13 +25,13 @@ func (s *Scope) checkAction(action *kubepb.Action) error {
 	return errdefs.ErrPermissionDenied.WithMessage("no binding allows it")
 }
 
-// unheldPrivilege is like [privilege], but also names the spec's service account if that account has rights that the
+// unheldPrivilege is like [privilege.Of], but also names the spec's service account if that account has rights that the
 // user does not hold. A user who controls the task's code can read the account's token.
 func (s *Scope) unheldPrivilege(service access.Object, t *clusterpb.TaskSpec) string {
 	if s.isTrusted(service.Labels[stack.Label]) {
 		return ""
 	}
-	return cmp.Or(privilege(s.st, service.Name, t), s.unheldAccount(service, t))
+	return cmp.Or(privilege.Of(s.st, service.Name, t), s.unheldAccount(service, t))
 }
 
 // unheldAccount describes the spec's service account if it has rights that the user does not hold, or returns "".

@@ -32,7 +32,7 @@ func (s *Scope) backups(p access.Permission, name string) error {
 			return err
 		}
 	}
-	return checkEach(set.GetSeries(), func(series *clusterpb.BackupSeries) error {
+	err := checkEach(set.GetSeries(), func(series *clusterpb.BackupSeries) error {
 		err := s.check(p, volumeObject(&clusterpb.VolumeSpec{Name: name, Labels: series.GetLabels()}))
 		switch {
 		case err != nil && exists:
@@ -44,6 +44,10 @@ func (s *Scope) backups(p access.Permission, name string) error {
 		}
 		return err
 	})
+	if err != nil || exists || p == access.ReadVolume {
+		return err
+	}
+	return s.checkWriters("access to the backups of", name)
 }
 
 func (s *Scope) backupRequest(p access.Permission, request proto.Message) error {

@@ -8,9 +8,12 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/restrict"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/privilege"
 	"github.com/muster/muster/manager/internal/release"
+	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -38,7 +41,7 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	// Authorize a volume removal against the state before the change. If the volume exists only on nodes, the state
 	// after the removal no longer has the volume's labels.
 	if name := change.GetRemoveVolume().GetName(); name != "" {
-		return s.volume(p, name)
+		return cmp.Or(s.volume(p, name), s.checkDiscards(change))
 	}
 	if err := cmp.Or(s.checkSuccessors(change.GetChangeStack()), s.checkStandbys(change), s.checkRestores(change.GetPutVolumeRestores())); err != nil {
 		return err
@@ -52,9 +55,9 @@ func (s *Scope) Change(p access.Permission, change *raftpb.Change) error {
 	// Stopping or deleting a task starts a new task in the same slot, so authorize that start too.
 	if t, ok := s.st.Task(cmp.Or(change.GetSetDesired().GetId(), change.GetDeleteTask().GetId(), change.GetObserveTask().GetId())); ok {
 		svc, _ := s.st.Service(t.GetServiceId())
-		return cmp.Or(d.task(t.GetId()), s.checkStart(svc))
+		return cmp.Or(d.task(t.GetId()), s.checkStart(svc), s.checkTaskInterference("stopping a task", t.GetId()))
 	}
-	return cmp.Or(checkEach(outcome.Touched, func(ref state.Ref) error { return d.object(p, ref) }), checkLapses(d, outcome.Touched))
+	return cmp.Or(checkEach(outcome.Touched, func(ref state.Ref) error { return d.object(p, ref) }), s.checkDiscards(change), checkLapses(d, outcome.Touched))
 }
 
 // diff holds the user's scope before and after a change. A changed object must be in scope both before and after.
@@ -75,6 +78,8 @@ func (d diff) object(p access.Permission, ref state.Ref) error {
 		return d.network(ref.ID)
 	case state.KindVolume:
 		return d.volume(ref.ID)
+	case state.KindVolumeRestriction:
+		return access.CheckAdmin(d.before.user, "the release of volume "+text.Quote(ref.ID))
 	case state.KindStack:
 		return d.stack(ref.ID)
 	case state.KindDocument:
@@ -116,8 +121,11 @@ func (d diff) service(serviceID string) error {
 		return nil
 	}
 	old, next, err := checkVersions(d, access.UpdateService, (*state.State).Service, serviceID, serviceObject)
-	if err != nil || next == nil {
+	switch {
+	case err != nil || old == nil && next == nil:
 		return err
+	case next == nil:
+		return d.checkRemovalByRollback(old)
 	}
 	if name := next.GetSpec().GetName(); name != old.GetSpec().GetName() {
 		if err := d.after.claimAuthServer(name); err != nil {
@@ -132,9 +140,9 @@ func (d diff) service(serviceID string) error {
 		return cmp.Or(d.after.checkCode(o, old.GetSpec().GetTask(), next.GetSpec().GetTask(), next.GetFiles()...), d.after.checkFallback(next),
 			d.after.fallbackReferences(old, next), d.after.checkRelease(next))
 	case startsTasks(old, next):
-		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), d.after.checkNewRun(old, next))
+		return cmp.Or(d.after.checkStart(next), d.after.fallbackReferences(old, next), d.after.checkNewRun(old, next), d.checkVersionChoice(old, next))
 	}
-	return nil
+	return d.checkVersionChoice(old, next)
 }
 
 // onlyKeepsWaiting reports whether a change only gives a service its first prerequisites. The rollback of a job does that to the
@@ -221,10 +229,13 @@ func (d diff) file(fileID string) error {
 		// Only admins may write a secret that has a driver, because the secret's name and labels determine which value
 		// the driver returns.
 		return d.after.adminOnly(fileObject(next), "a driver")
+	case newContent && application.IsCopy(d.after.st, next.GetSpec()):
+		// A restore compares such a secret with the backup of the original, and would confirm a guess.
+		return d.after.adminOnly(fileObject(next), "a name that is reserved for the restored copy of another secret")
 	}
 	// A new secret can be a credential too, because "swarm init" names the secrets of the ACME settings before they
 	// exist. The services that receive the new content are checked separately.
-	return d.after.adminOnly(fileObject(next), clusterCredential(d.before.st, cmp.Or(old, next)))
+	return d.after.adminOnly(fileObject(next), privilege.ClusterCredential(d.before.st, cmp.Or(old, next)))
 }
 
 func (d diff) network(networkID string) error {
@@ -254,8 +265,11 @@ func (d diff) volume(name string) error {
 	if err == nil && next != nil && restrict.IsAdminOnly(old.GetSpec().GetLabels()) && !restrict.IsAdminOnly(next.GetSpec().GetLabels()) {
 		return access.CheckAdmin(d.before.user, "the removal of the label "+restrict.AdminLabel)
 	}
-	if err != nil || old != nil || next == nil {
+	switch {
+	case err != nil || next == nil:
 		return err
+	case old != nil:
+		return d.before.checkVolumeUpdate(old, next)
 	}
 	if len(next.GetSecretIds()) > 0 {
 		return d.after.adminOnly(object(next), "secrets")

@@ -41,6 +41,7 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec, files 
 			return checkEach(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.mountedFile(f, files) })
 		}),
 		checkEach(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, contains(claims.Volumes(o.Name, was), v)) }),
+		s.checkWiderMounts(o.Name, was, next),
 		s.checkAntiAffinities(o, was, next),
 	)
 }
@@ -130,43 +131,16 @@ func (s *Scope) newVolume(v *clusterpb.VolumeSpec) error {
 }
 
 // checkSharing rejects a volume if a privileged service mounts it, because that service trusts the content of the
-// volume.
+// volume. It also rejects a volume that such a service has written to.
 func (s *Scope) checkSharing(pattern string) error {
-	return checkEach(mounters(s.st, pattern), func(m mounter) error {
+	err := checkEach(mounters(s.st, pattern), func(m mounter) error {
 		name := m.service.GetSpec().GetName()
 		if s.unheldPrivilege(serviceObject(m.service), m.task) == "" {
 			return nil
 		}
 		return s.checkPrivileged(stack.Of(m.service.GetSpec()), fmt.Sprintf("sharing volume %s with the privileged service %s", text.Quote(pattern), name))
 	})
-}
-
-// privilege is like [access.TaskPrivilege], but also checks the networks, volumes and secrets that the
-// spec refers to.
-func privilege(st *state.State, service string, t *clusterpb.TaskSpec) string {
-	required := cmp.Or(access.TaskPrivilege(t), mountedCredential(st, t))
-	for _, a := range t.GetNetworks() {
-		n, _ := st.NetworkByName(a.GetNetwork())
-		required = cmp.Or(required, access.NetworkPrivilege(n.GetSpec()))
-	}
-	for _, v := range claims.Volumes(service, t) {
-		required = cmp.Or(required, access.VolumePrivilege(v))
-		for _, name := range existingVolumes(st, v.GetName()) {
-			required = cmp.Or(required, volumePrivilege(st, name))
-		}
-	}
-	return required
-}
-
-// volumePrivilege checks every copy of a volume, because nodes may have created it with different
-// options. It also checks the successor, which a waiting task will mount.
-func volumePrivilege(st *state.State, name string) string {
-	v, _ := st.Volume(name)
-	required := cmp.Or(access.VolumePrivilege(v.GetSpec()), access.VolumePrivilege(v.GetSuccessor().GetSpec()))
-	for _, n := range state.VolumeHolders(st, name) {
-		required = cmp.Or(required, access.VolumePrivilege(volume.On(n, name).GetSpec()))
-	}
-	return required
+	return cmp.Or(err, s.checkMatchingWriters(pattern))
 }
 
 func existingVolumes(st *state.State, pattern string) []string {

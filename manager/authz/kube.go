@@ -7,10 +7,12 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/kube/kubeclaim"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/kube/kubepod"
 	"github.com/muster/muster/internal/kube/kuberbac"
 	"github.com/muster/muster/internal/text"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
@@ -106,7 +108,18 @@ func filterStacks(f filter, r *kubepb.AuthorizeResponse) {
 func (d diff) document(documentID string) error {
 	object := func(doc *clusterpb.Document) access.Object { return access.Stack(doc.GetStack()) }
 	old, next, err := checkVersions(d, access.DeployStack, state.Document, documentID, object)
-	return cmp.Or(err, d.before.checkTrustedBindings(old, next))
+	return cmp.Or(err, d.before.checkTrustedBindings(old, next), d.before.checkClaimDeletion(old, next))
+}
+
+// checkClaimDeletion authorizes the deletion of a claim that is in use. The Kubernetes API removes its volume later, as root.
+func (s *Scope) checkClaimDeletion(old, next *clusterpb.Document) error {
+	if next.GetResource() != "persistentvolumeclaims" || kubeclaim.StateOf(old).Terminating || !kubeclaim.StateOf(next).Terminating {
+		return nil
+	}
+	names := volumeapi.Names(s.st, func(v *clusterpb.VolumeSpec) bool {
+		return stack.Of(v) == next.GetStack() && kubename.Claim(v.GetLabels()) == next.GetName() && !kubename.IsRetained(v.GetLabels())
+	})
+	return checkEach(names, func(name string) error { return s.checkOwnership("the removal of", name) })
 }
 
 func (d diff) balancer(balancerID string) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/manager/api/apitest"
 	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/manager/internal/privilege"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -26,7 +27,7 @@ func TestClaimIsPrivilegedWhileAnEarlierVolumeRemains(t *testing.T) {
 	} {
 		store.Commit(parse(t, new(raftpb.Change), change))
 	}
-	if privilege(store.State(), "shop_db", parse(t, new(clusterpb.TaskSpec), claimMount)) == "" {
+	if privilege.Of(store.State(), "shop_db", parse(t, new(clusterpb.TaskSpec), claimMount)) == "" {
 		t.Error("a deployer may mount the claim")
 	}
 }

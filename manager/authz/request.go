@@ -20,6 +20,7 @@ import (
 	"github.com/muster/muster/proto/id"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 	samplespb "github.com/muster/muster/proto/samples/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
@@ -120,7 +121,9 @@ func (s *Scope) containerRequest(p access.Permission, request proto.Message) err
 		}
 		return s.container(p, r.GetStart().GetContainerId())
 	case *insidepb.PauseTaskRequest:
-		return s.container(p, r.GetTaskId())
+		return cmp.Or(s.container(p, r.GetTaskId()), s.checkTaskInterference("freezing a task", pod.TaskID(r.GetTaskId())))
+	case *insidepb.KillContainerRequest:
+		return cmp.Or(s.container(p, r.GetContainerId()), s.checkTaskInterference("a signal to a task", pod.TaskID(r.GetContainerId())))
 	case interface{ GetContainerId() string }:
 		return s.container(p, r.GetContainerId())
 	}
@@ -153,7 +156,12 @@ func (s *Scope) objectRequest(p access.Permission, request proto.Message) error 
 	case *controlpb.StartFailoverRequest:
 		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
 	case *controlpb.MoveVolumesRequest:
-		return checkEach(r.GetNames(), func(name string) error { return s.volume(p, name) })
+		return checkEach(r.GetNames(), func(name string) error {
+			if err := s.volume(p, name); err != nil || !r.GetDiscardSnapshots() {
+				return err
+			}
+			return s.checkOwnership("discarding the snapshots of", name)
+		})
 	case *controlpb.RestoreVolumeRequest:
 		return s.restoredVolume(&clusterpb.VolumeSpec{Name: r.GetName()})
 	case interface{ GetStack() string }:

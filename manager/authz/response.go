@@ -32,6 +32,7 @@ func (s *Scope) Response(response any) error {
 	}
 	if r, ok := response.(*systempb.ListItemsResponse); ok && !access.AllowsAll(s.user, access.ManageContainer) {
 		anonymizeStandalone(r.GetItems())
+		s.spareRestricted(r.GetItems())
 	}
 	// A CheckAccess response is not redacted: its reason quotes the name that the caller sent.
 	_, echoes := response.(*accesspb.CheckAccessResponse)
@@ -209,6 +210,11 @@ func (f filter) volumeView(v *controlpb.VolumeView) access.Object {
 		svc, _ := f.st.ServiceByName(name)
 		return f.canRead(serviceObject(svc))
 	})
+	for i, w := range v.GetRestrictedBy() {
+		if !f.canRead(writerObject(w)) {
+			v.RestrictedBy[i] = &clusterpb.RestrictedWriter{Service: hidden, AdminOnly: w.GetAdminOnly()}
+		}
+	}
 	v.BackupTest = f.backupTestStatus(v.GetBackupTest())
 	for _, h := range v.GetHolders() {
 		if f.scoped() && h.GetVolume().GetContainerGroup() != "" { // it can be the name of another volume
@@ -231,6 +237,15 @@ func anonymizeStandalone(items []*systempb.Item) {
 	for _, i := range items {
 		if kind := i.GetKind(); (kind == systempb.Kind_KIND_CONTAINER || kind == systempb.Kind_KIND_LOG) && id.IsStandalone(i.GetId()) {
 			i.Names, i.CreatedAt = nil, nil
+		}
+	}
+}
+
+// spareRestricted keeps a prune from selecting the volumes that the user may not remove.
+func (s *Scope) spareRestricted(items []*systempb.Item) {
+	for _, i := range items {
+		if i.GetKind() == systempb.Kind_KIND_VOLUME && i.GetUnused() {
+			i.Unused = s.checkOwnership("the removal of", i.GetId()) == nil
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
+	"github.com/muster/muster/manager/internal/privilege"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -155,7 +156,7 @@ func (s *Scope) file(p access.Permission, kind clusterpb.FileKind, ref string) e
 	if err = cmp.Or(err, s.check(p, fileObject(f))); err != nil || p == access.ReadFile {
 		return err
 	}
-	return s.adminOnly(fileObject(f), clusterCredential(s.st, f))
+	return s.adminOnly(fileObject(f), privilege.ClusterCredential(s.st, f))
 }
 
 // mountedFile checks that the user may use each secret or config that a reference means, given the revisions that it has
@@ -181,7 +182,7 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	if err := s.check(p, volumeObject(v.GetSpec())); err != nil || p != access.UseVolume {
 		return err
 	}
-	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), volumePrivilege(s.st, name)), s.checkStandalone(name), s.checkSharing(name))
+	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), privilege.OfVolume(s.st, name)), s.checkStandalone(name), s.checkSharing(name))
 }
 
 func serviceObject(svc *clusterpb.Service) access.Object {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/manager/internal/privilege"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
@@ -31,7 +32,7 @@ func startsTasks(old, next *clusterpb.Service) bool {
 func (s *Scope) checkStart(svc *clusterpb.Service) error {
 	o, task := serviceObject(svc), svc.GetSpec().GetTask()
 	return cmp.Or(
-		s.adminOnly(o, mountedCredential(s.st, task)),
+		s.adminOnly(o, privilege.MountedCredential(s.st, task)),
 		checkEach(claims.Volumes(o.Name, task), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, true) }),
 	)
 }

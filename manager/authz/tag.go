@@ -12,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/manager/internal/claims"
+	"github.com/muster/muster/manager/internal/privilege"
 	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -141,7 +142,7 @@ func writerConflict(ctx context.Context, st *state.State, svc *clusterpb.Service
 		return access.IsAdmin(u) || !access.Allows(u, access.WriteImage, access.Image(ref))
 	})
 	i := slices.IndexFunc(writers, func(u *clusterpb.User) bool { return !NewScope(st, u).mayChooseCode(svc, task) })
-	switch setting := privilege(st, name, task); {
+	switch setting := privilege.Of(st, name, task); {
 	case len(writers) == 0:
 		return "that user may no longer write the name"
 	case i < 0:

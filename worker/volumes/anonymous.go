@@ -2,7 +2,6 @@ package volumes
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,6 +23,7 @@ import (
 	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/internal/wait"
+	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -46,6 +46,8 @@ type origin struct {
 	MountPoints []string  `json:"mountPoints,omitempty"`
 	CreatedAt   time.Time `json:"createdAt"`
 	ReleasedAt  time.Time `json:"releasedAt,omitzero"`
+	// Unprivileged is as in the report. It is false in the records of earlier releases.
+	Unprivileged bool `json:"unprivileged,omitempty"`
 }
 
 // origin returns nil if the volume is not anonymous. A damaged file makes it an ordinary volume.
@@ -71,7 +73,7 @@ func (o *origin) report() *clusterpb.AnonymousVolume {
 	if o == nil {
 		return nil
 	}
-	v := &clusterpb.AnonymousVolume{ContainerId: o.ContainerID, Target: text.Clean(o.Target, text.MaxObserved)}
+	v := &clusterpb.AnonymousVolume{ContainerId: o.ContainerID, Target: text.Clean(o.Target, text.MaxObserved), Unprivileged: o.Unprivileged}
 	if o.isReleased() {
 		v.ExpiresAt = timestamppb.New(o.ReleasedAt.Add(anonymous.Retention))
 	}
@@ -138,11 +140,10 @@ func (a *anonymousVolumes) track(t *clusterpb.Task, mounts []*clusterpb.Mount, s
 			continue
 		}
 		target, container := spec.MountPath(m), pod.Main(t.GetSpec()).GetName()
-		hash := sha256.Sum256([]byte(t.GetId() + target))
 		o := &origin{
-			Name: fmt.Sprintf("%s.%x", pod.ShortName(t), hash[:5]), ContainerID: t.GetId(), Target: target,
+			Name: anonymous.Name(t, target), ContainerID: t.GetId(), Target: target,
 			Series:    fmt.Sprintln(t.GetServiceId(), t.GetSpecVersion(), t.GetRestarts(), pod.Slot(t), container, target),
-			CreatedAt: time.Now(),
+			CreatedAt: time.Now(), Unprivileged: access.TaskPrivilege(t.GetSpec()) == "" && t.GetSpec().GetServiceAccount() == nil,
 		}
 		setBaseline(v, o)
 		// The service's labels put the volume into the same scopes. Those of muster would be settings of a volume.

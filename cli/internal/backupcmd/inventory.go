@@ -13,16 +13,21 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protodelim"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/backupprogress"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/internal/volume/repokey"
+	"github.com/muster/muster/internal/volume/restrict"
+	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/backup"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 )
 
@@ -113,11 +118,13 @@ type foreignCluster struct {
 	inventory inventory
 	// deployed has the stacks with a service.
 	deployed map[string]bool
+	// restricted has the volumes that a restricted service has written to.
+	restricted map[string]bool
 }
 
 // readForeignCluster decodes a decrypted backup on the client, so that this cluster never gets the other one's secrets.
 func readForeignCluster(archive []byte) (*foreignCluster, error) {
-	c := &foreignCluster{sets: make(map[string]*clusterpb.BackupSet), inventory: make(inventory), deployed: make(map[string]bool)}
+	c := &foreignCluster{sets: make(map[string]*clusterpb.BackupSet), inventory: make(inventory), deployed: make(map[string]bool), restricted: make(map[string]bool)}
 	_, err := backup.Read(bytes.NewReader(archive), func(m backup.Manifest, snapshot io.Reader) error {
 		if err := format.CheckReadable(m.StateFormat); err != nil {
 			return err
@@ -146,6 +153,12 @@ func (c *foreignCluster) readSnapshot(from *bufio.Reader) error {
 			c.secrets = kind.Secrets
 		case *raftpb.SnapshotItem_Service:
 			c.deployed[stack.Of(kind.Service.GetSpec())] = true
+			s := kind.Service.GetSpec()
+			c.addWriter(&clusterpb.Task{ServiceName: s.GetName(), ServiceLabels: s.GetLabels(), Slot: 1, Spec: s.GetTask()})
+		case *raftpb.SnapshotItem_Task:
+			c.addWriter(kind.Task)
+		case *raftpb.SnapshotItem_VolumeRestriction:
+			c.restricted[kind.VolumeRestriction.GetName()] = len(kind.VolumeRestriction.GetWriters()) > 0
 		case *raftpb.SnapshotItem_BackupSet:
 			c.sets[kind.BackupSet.GetName()] = kind.BackupSet
 		case *raftpb.SnapshotItem_Volume:
@@ -158,6 +171,28 @@ func (c *foreignCluster) readSnapshot(from *bufio.Reader) error {
 		return fmt.Errorf("read the state in the backup: %w", err)
 	}
 	return nil
+}
+
+// addWriter infers restrictions for a cluster whose state format does not record them.
+func (c *foreignCluster) addWriter(t *clusterpb.Task) {
+	if feature.VolumeRestrictions.In(c.cluster) || access.TaskPrivilege(t.GetSpec()) == "" {
+		return
+	}
+	for _, name := range spec.WritableVolumes(t, nil) {
+		c.restricted[name] = true
+	}
+}
+
+// backupSet returns the record of a volume's backups. The labels of its series restrict the copies of a restricted volume.
+func (c *foreignCluster) backupSet(name string) *clusterpb.BackupSet {
+	set := proto.CloneOf(c.sets[name])
+	for _, series := range set.GetSeries() {
+		if c.restricted[name] {
+			series.Labels = maps.Collect(maps.All(series.GetLabels()))
+			series.Labels[restrict.AdminLabel] = "true"
+		}
+	}
+	return set
 }
 
 // access returns the keys of some volumes' repositories. They open no other repository, and no backup of the cluster.
@@ -173,7 +208,7 @@ func (c *foreignCluster) access(members []sourceVolume) (*controlpb.ForeignBacku
 			return nil, err
 		}
 		foreign.Volumes = append(foreign.Volumes, &controlpb.ForeignBackups_Volume{
-			Set: c.sets[v.name], DefinitionKeys: keys, Repository: &clusterpb.ForeignRepository{Origin: c.origin, OriginKey: c.originKey, Locations: locations},
+			Set: c.backupSet(v.name), DefinitionKeys: keys, Repository: &clusterpb.ForeignRepository{Origin: c.origin, OriginKey: c.originKey, Locations: locations},
 		})
 	}
 	return foreign, nil

@@ -24,6 +24,7 @@ import (
 	"github.com/muster/muster/internal/api/offline"
 	"github.com/muster/muster/internal/volume/held"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/internal/volume/restrict"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -213,7 +214,9 @@ func (a api) prune(ctx context.Context, c *rest.Call) error {
 		sizes, _ = a.items.VolumeSizes(ctx) // the sizes are only for the report
 	}
 	for _, v := range all {
+		isRestricted := len(v.GetRestrictedBy()) > 0 || restrict.IsAdminOnly(v.GetVolume().GetSpec().GetLabels())
 		switch _, err := a.volumes.Remove(ctx, v.Name()); {
+		case isRestricted && errdefs.IsPermissionDenied(err):
 		case err == nil:
 			report.VolumesDeleted = append(report.VolumesDeleted, v.Name())
 			report.SpaceReclaimed += uint64(sizes[v.Name()])

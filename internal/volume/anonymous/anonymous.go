@@ -3,7 +3,10 @@
 package anonymous
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -39,6 +42,26 @@ func In(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) bool {
 	return slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool {
 		return slices.ContainsFunc(Mounts(c, images), Is)
 	})
+}
+
+// hashBytes is the length of the hash in a name.
+const hashBytes = 5
+
+// Name returns the name that the anonymous volume of a single-container task gets once it was written to.
+func Name(t *clusterpb.Task, target string) string {
+	hash := sha256.Sum256([]byte(t.GetId() + target))
+	return fmt.Sprintf("%s.%x", pod.ShortName(t), hash[:hashBytes])
+}
+
+// ServiceOf returns the service in a result of [Name]. ok is false if the name has another form.
+func ServiceOf(name string) (service string, ok bool) {
+	hashAt := strings.LastIndexByte(name, '.')
+	hash := name[hashAt+1:]
+	if hashAt < 0 || len(hash) != 2*hashBytes || strings.Trim(hash, "0123456789abcdef") != "" {
+		return "", false
+	}
+	slotAt := strings.LastIndexByte(name[:hashAt], '.')
+	return name[:max(slotAt, 0)], slotAt > 0
 }
 
 // Of returns the origin of a volume, or nil unless it is anonymous.

@@ -56,10 +56,15 @@ func (s *Server) RestoreVolumeSnapshot(ctx context.Context, r *nodepb.RestoreVol
 	case busy != nil:
 		return nil, busy
 	}
+	undo, err := s.defineRestrictedCopies(ctx, st, r)
+	if err != nil {
+		return nil, err
+	}
 	if err := s.onNode(n, func(node nodepb.VolumeDataServiceClient) error {
 		_, err := node.RestoreVolumeSnapshot(ctx, r)
 		return explainOldNode(err)
 	}); err != nil {
+		undo()
 		return nil, err
 	}
 	for i, name := range r.GetTargets() {

@@ -49,6 +49,8 @@ func view(st *state.State, name string) *controlpb.VolumeView {
 	}
 	v.Volume.CreatedAt = cmp.Or(v.GetVolume().GetCreatedAt(), recorded.GetUpdatedAt()) // a standalone volume has lost its copy
 	slices.SortStableFunc(v.GetHolders(), func(a, b *controlpb.VolumeHolder) int { return lastUse(b).Compare(lastUse(a)) })
+	restricted, _ := state.VolumeRestriction(st, name)
+	v.RestrictedBy = slices.Clone(restricted.GetWriters())
 	v.Standby = standby.View(st, recorded, time.Now())
 	if m := recorded.GetMove(); m != nil {
 		source, _ := st.Node(m.GetSource())

@@ -164,7 +164,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 			maps.Copy(next.GetLabels(), r.GetAddLabels())
 			update := &raftpb.UpdateVolume{
 				Name: r.GetName(), Version: v.GetVolume().GetVersion(), Labels: next.GetLabels(),
-				Availability: cmp.Or(r.GetAvailability(), volume.Availability(v.GetVolume())),
+				Availability: cmp.Or(r.GetAvailability(), volume.Availability(v.GetVolume())), Release: releases(st, r),
 			}
 			if scope := r.GetScope(); scope != clusterpb.VolumePolicy_SCOPE_UNSPECIFIED && scope != v.GetVolume().GetPolicy().GetScope() {
 				update.Scope, err = &scope, CheckScope(st, v.GetVolume(), scope)
@@ -176,7 +176,8 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.UpdateVolumeResponse{Volume: s.withWarnings(v, r.GetAddLabels()), Warnings: review.Warnings(admit.Command)}, nil
+	warnings := append(review.Warnings(admit.Command), releaseWarnings(s.Store.State(), r)...)
+	return &controlpb.UpdateVolumeResponse{Volume: s.withWarnings(v, r.GetAddLabels()), Warnings: warnings}, nil
 }
 
 // RemoveVolume removes an unused volume from its nodes.

@@ -23,13 +23,18 @@ func Volumes(service string, t *clusterpb.TaskSpec) (all []*clusterpb.VolumeSpec
 		if v == nil {
 			continue
 		}
-		name, _, open := strings.Cut(strings.ReplaceAll(v.GetName(), "{{.Service.Name}}", service), "{{")
-		if open {
-			name = strings.TrimSpace(name) + "*" // "{{-" removes the spaces before it
-		}
-		all = append(all, &clusterpb.VolumeSpec{Name: name, Labels: v.GetLabels(), Options: v.GetOptions()})
+		all = append(all, &clusterpb.VolumeSpec{Name: Pattern(service, v.GetName()), Labels: v.GetLabels(), Options: v.GetOptions()})
 	}
 	return all
+}
+
+// Pattern returns the name that [Volumes] gives to one mount of a service.
+func Pattern(service, template string) string {
+	name, _, open := strings.Cut(strings.ReplaceAll(template, "{{.Service.Name}}", service), "{{")
+	if open {
+		return strings.TrimSpace(name) + "*" // "{{-" removes the spaces before it
+	}
+	return name
 }
 
 // Overlap reports whether two names or patterns of [Volumes] can match the same name.

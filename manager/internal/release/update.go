@@ -13,7 +13,7 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/image/imageupdate"
-	"github.com/muster/muster/proto/access"
+	"github.com/muster/muster/manager/internal/privilege"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/dependency"
 	"github.com/muster/muster/proto/image"
@@ -152,9 +152,9 @@ func Update(st *state.State, put *raftpb.PutService, trigger Trigger) (*raftpb.C
 		if trigger == Schedule && !joins(peer, origin) {
 			continue
 		}
-		if trigger == Schedule && needsOwnConsent(peer, origin) {
+		if trigger == Schedule && needsOwnConsent(st, peer, origin) {
 			return nil, errtext.Preconditionf("service %s has the same tag and %s: an admin must give it image updates too",
-				peer.GetSpec().GetName(), access.TaskPrivilege(peer.GetSpec().GetTask()))
+				peer.GetSpec().GetName(), privilegeOf(st, peer))
 		}
 		if IsBusy(peer) {
 			return nil, errtext.Preconditionf("service %s has the same tag, and its rollout or run is unfinished or paused", peer.GetSpec().GetName())
@@ -188,9 +188,12 @@ func ordered(st *state.State, update *raftpb.Change) (*raftpb.Change, error) {
 }
 
 // needsOwnConsent reports whether a peer has privileges that the user who set origin's image updates may lack.
-func needsOwnConsent(peer, origin *clusterpb.Service) bool {
-	isPrivileged := func(svc *clusterpb.Service) bool { return access.TaskPrivilege(svc.GetSpec().GetTask()) != "" }
-	return isPrivileged(peer) && !isPrivileged(origin) && peer.GetSpec().GetImageUpdates() == nil
+func needsOwnConsent(st *state.State, peer, origin *clusterpb.Service) bool {
+	return privilegeOf(st, peer) != "" && privilegeOf(st, origin) == "" && peer.GetSpec().GetImageUpdates() == nil
+}
+
+func privilegeOf(st *state.State, svc *clusterpb.Service) string {
+	return privilege.Of(st, svc.GetSpec().GetName(), svc.GetSpec().GetTask())
 }
 
 // movesOf is the inverse of [Put].

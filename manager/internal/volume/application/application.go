@@ -3,7 +3,6 @@
 package application
 
 import (
-	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
@@ -107,9 +106,10 @@ func (a Application) Record() map[string]string {
 		}
 		var files []string
 		for _, f := range svc.GetFiles() {
-			files = append(files, fileKey(f))
+			key := fileKey(stack.Of(svc.GetSpec()), f)
+			files = append(files, key)
 			if content, stored := a.st.FileContent(f.GetFileId(), f.GetRevision()); stored {
-				addDigest(fileKey(f), content)
+				addDigest(key, content)
 			}
 		}
 		slices.Sort(files)
@@ -133,11 +133,20 @@ func CopyName(stackName, secret string) string {
 	return fmt.Sprintf("%.40s%s%.6x", stackName, copyInfix, sha256.Sum256([]byte(stackName+"/"+secret)))
 }
 
-// fileKey records the copy of an external secret as the original, because the containers see no difference.
-func fileKey(f *clusterpb.ResolvedFile) string {
+// IsCopy reports whether a secret has a name of the form of [CopyName], for its own stack or an existing one.
+func IsCopy(st *state.State, s *clusterpb.FileSpec) bool {
+	if s.GetKind() != clusterpb.FileKind_FILE_KIND_SECRET || !strings.Contains(s.GetName(), copyInfix) {
+		return false
+	}
+	return slices.ContainsFunc(append(state.StackNames(st), stack.Of(s)), func(name string) bool {
+		return strings.HasPrefix(s.GetName(), name+copyInfix) || strings.HasPrefix(s.GetName(), fmt.Sprintf("%.40s%s", name, copyInfix))
+	})
+}
+
+// fileKey records a stack's copy of an external secret as the original, because the containers see no difference.
+func fileKey(stackName string, f *clusterpb.ResolvedFile) string {
 	if f.GetKind() == clusterpb.FileKind_FILE_KIND_SECRET {
-		_, original, _ := strings.Cut(f.GetName(), copyInfix)
-		return kindSecret + "/" + cmp.Or(original, f.GetName())
+		return kindSecret + "/" + strings.TrimPrefix(f.GetName(), stackName+copyInfix)
 	}
 	return kindConfig + "/" + f.GetName()
 }

@@ -7,6 +7,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/stack"
 )
 
 // MismatchAt is [Application.Mismatch] for a snapshot or a standby, which has no record. It uses the services' histories.
@@ -33,7 +34,7 @@ func (a Application) replacedFiles() map[string]string {
 	for _, svc := range a.services {
 		for _, f := range svc.GetFiles() {
 			if _, stored := a.st.FileContent(f.GetFileId(), f.GetRevision()); !stored && f.GetDriver() == "" {
-				entries[fileKey(f)] = "unknown"
+				entries[fileKey(stack.Of(svc.GetSpec()), f)] = "unknown"
 			}
 		}
 	}

@@ -17,8 +17,9 @@ import (
 const maxNamed = 5
 
 // Differences describes what a stack needs to match the definition. In another stack than the definition's, an object is
-// compared with the one that has that stack's prefix. No description has the value of a secret or a variable.
-func (d Definition) Differences(st *state.State, target string) (found []string) {
+// compared with the one that has that stack's prefix. No description has the value of a secret or a variable. mayCompare
+// reports whether a description may depend on the value of one of the stack's secrets, given the specs that have used it.
+func (d Definition) Differences(st *state.State, target string, mayCompare func(secret string, users []*clusterpb.ServiceSpec) bool) (found []string) {
 	rename := func(name string) string {
 		if rest, prefixed := strings.CutPrefix(name, d.Stack()+"_"); prefixed {
 			return target + "_" + rest
@@ -36,6 +37,10 @@ func (d Definition) Differences(st *state.State, target string) (found []string)
 		case d.isExternal(f) && target != d.Stack(): // nothing shows which secret the other stack uses instead
 		case !exists:
 			found = append(found, fmt.Sprintf("secret %s needs the value that %s had at the backup", current, name))
+		case !d.isExternal(f) && !mayCompare(name, d.usersOf(name)):
+			if target != d.Stack() {
+				found = append(found, fmt.Sprintf("secret %s may need the value that %s had at the backup, which only an admin can compare", current, name))
+			}
 		case !bytes.Equal(content, f.GetContent()):
 			found = append(found, fmt.Sprintf("secret %s has another value than %s had at the backup", current, name))
 		}
@@ -46,6 +51,20 @@ func (d Definition) Differences(st *state.State, target string) (found []string)
 		found = append(found, serviceDifferences(rename(name), &clusterpb.Service{Spec: s.GetSpec(), Images: d.GetImages()[name].GetImages()}, live)...)
 	}
 	return found
+}
+
+// usersOf returns the specs that mount a secret.
+func (d Definition) usersOf(secret string) (users []*clusterpb.ServiceSpec) {
+	isSecret := func(ref *clusterpb.FileReference) bool {
+		return ref.GetKind() == file.Secret && ref.GetName() == secret
+	}
+	mounts := func(c *clusterpb.ContainerSpec) bool { return slices.ContainsFunc(c.GetFiles(), isSecret) }
+	for _, s := range d.GetObjects().GetServices() {
+		if slices.ContainsFunc(s.GetSpec().GetTask().GetContainers(), mounts) {
+			users = append(users, s.GetSpec())
+		}
+	}
+	return users
 }
 
 // serviceDifferences compares the containers of a service. live is nil if the service is not deployed.

@@ -44,7 +44,10 @@ func (s Server) RestoreStack(ctx context.Context, r *controlpb.RestoreStackReque
 			return resp, err
 		}
 	}
-	resp.Warnings = d.Differences(s.cfg.Store.State(), r.GetStack())
+	st := s.cfg.Store.State()
+	resp.Warnings = d.Differences(st, r.GetStack(), func(secret string, users []*clusterpb.ServiceSpec) bool {
+		return authz.MayCompareSecret(ctx, st, secret, users)
+	})
 	isCopy := r.GetForeign() != nil || r.GetStack() != d.Stack() // otherwise the dry run of the advised deploy has the note
 	if isCopy && r.GetCompareOnly() && len(resp.GetWarnings()) > 0 {
 		resp.Warnings = append(resp.Warnings, notes...)

@@ -17,6 +17,7 @@ import (
 	volumeapi "github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/volume/definition"
+	"github.com/muster/muster/manager/internal/volume/restriction"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -99,7 +100,7 @@ func (o origin) isAdminOnly(st *state.State) bool {
 	if o.request.GetForeign() != nil {
 		return slices.ContainsFunc(o.set.GetSeries(), isRestricted)
 	}
-	return needsAdmin(st, &controlpb.StartRestoreRequest{Name: o.source})
+	return restriction.NeedsAdmin(st, o.source) || needsAdmin(st, &controlpb.StartRestoreRequest{Name: o.source})
 }
 
 // needsAdmin reports whether the request to use a volume is denied to a deployer without a scope.
@@ -114,7 +115,7 @@ func (o origin) checkExisting(st *state.State, target *clusterpb.Volume) error {
 	if wanted := o.request.GetTargetStack(); wanted != "" && owner != "" && owner != wanted {
 		return errtext.Preconditionf("volume %s belongs to stack %s, not to %s: choose another name", name, owner, wanted)
 	}
-	if !o.isCopy() || !o.isAdminOnly(st) || needsAdmin(st, &controlpb.RestoreVolumeRequest{Name: name}) {
+	if !o.isCopy() || !o.isAdminOnly(st) || restriction.NeedsAdmin(st, name) || needsAdmin(st, &controlpb.RestoreVolumeRequest{Name: name}) {
 		return nil
 	}
 	return errtext.Preconditionf(`only admins may read volume %s, but other users may read %s: choose a new name, or first run "muster volume update --label-add %s=true %[2]s"`,

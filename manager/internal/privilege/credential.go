@@ -1,4 +1,4 @@
-package authz
+package privilege
 
 import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -6,9 +6,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// clusterCredential describes how the cluster itself uses a secret, or returns "" if it does not. Only
+// ClusterCredential describes how the cluster itself uses a secret, or returns "" if it does not. Only
 // admins may access such a secret.
-func clusterCredential(st *state.State, f *clusterpb.File) string {
+func ClusterCredential(st *state.State, f *clusterpb.File) string {
 	if state.IsBackupSecret(st.Cluster(), f) {
 		return "the access key of the backup schedule"
 	}
@@ -23,13 +23,13 @@ func clusterCredential(st *state.State, f *clusterpb.File) string {
 	return ""
 }
 
-// mountedCredential returns a description of a cluster credential that the task spec mounts, or "" if
+// MountedCredential returns a description of a cluster credential that the task spec mounts, or "" if
 // it mounts none.
-func mountedCredential(st *state.State, t *clusterpb.TaskSpec) string {
+func MountedCredential(st *state.State, t *clusterpb.TaskSpec) string {
 	for _, c := range t.GetContainers() {
 		for _, ref := range c.GetFiles() {
 			f, _ := st.FileByName(ref.GetKind(), ref.GetName())
-			if use := clusterCredential(st, f); use != "" {
+			if use := ClusterCredential(st, f); use != "" {
 				return use + " (secret " + ref.GetName() + ")"
 			}
 		}

@@ -1,0 +1,115 @@
+package restriction
+
+import (
+	"slices"
+
+	"github.com/muster/muster/internal/volume/anonymous"
+	"github.com/muster/muster/manager/internal/claims"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/stack"
+	"github.com/muster/muster/proto/volume"
+	"github.com/muster/muster/raftstore/state"
+)
+
+// use is a spec or a task that can write to a volume.
+type use struct {
+	// writer may be unrestricted.
+	writer *clusterpb.RestrictedWriter
+	// isDeclared is true for the current spec of a service.
+	isDeclared bool
+}
+
+func (u use) isStricterThan(other use) bool {
+	return u.writer.GetService() != other.writer.GetService() && strictness(u.writer) > strictness(other.writer)
+}
+
+// usesOf returns the specs and the unfinished tasks that can write to a volume. A spec with a template counts only for the
+// known writers, because a template matches many names that it never produces.
+func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
+	for svc := range st.Services() {
+		s := svc.GetSpec()
+		isKnown := slices.ContainsFunc(known, func(w *clusterpb.RestrictedWriter) bool { return w.GetService() == s.GetName() })
+		matches := func(pattern string) bool { return pattern == name || isKnown && claims.Overlap(pattern, name) }
+		if slices.ContainsFunc(declaredVolumes(s), matches) {
+			uses = append(uses, use{writer: writerOfSpec(st, s), isDeclared: true})
+		}
+	}
+	type version struct {
+		service string
+		number  uint64
+	}
+	seen := make(map[version]bool)
+	for t := range st.Tasks() {
+		if v := (version{t.GetServiceId(), t.GetSpecVersion()}); !seen[v] && isUnfinished(t) && slices.Contains(writtenVolumes(st, t), name) {
+			seen[v] = true
+			uses = append(uses, use{writer: writerOfTask(st, t)})
+		}
+	}
+	return uses
+}
+
+func isUnfinished(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }
+
+// declaredVolumes returns the names and patterns of the volumes that a spec mounts writable.
+func declaredVolumes(s *clusterpb.ServiceSpec) (patterns []string) {
+	for _, m := range pod.Mounts(s.GetTask()) {
+		if name := m.GetVolume().GetVolume().GetName(); name != "" && !m.GetReadOnly() {
+			patterns = append(patterns, claims.Pattern(s.GetName(), name))
+		}
+	}
+	return patterns
+}
+
+// writtenVolumes returns the volumes that an assigned task can write to, including its named anonymous volumes.
+func writtenVolumes(st *state.State, t *clusterpb.Task) []string {
+	n, isAssigned := st.Node(t.GetNodeId())
+	if !isAssigned {
+		return nil
+	}
+	names := spec.WritableVolumes(t, n)
+	for _, v := range n.GetVolumes() {
+		if origin := v.GetAnonymous(); origin != nil && pod.TaskID(origin.GetContainerId()) == t.GetId() {
+			names = append(names, v.GetSpec().GetName())
+		}
+	}
+	return names
+}
+
+// originalWriters infers the writer of an anonymous volume that has no record. It also covers a volume that has lost its
+// origin, and a name that a task's volume may still get.
+func originalWriters(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
+	service, isGenerated := anonymous.ServiceOf(name)
+	if !isGenerated {
+		return nil
+	}
+	reported := reportedAnonymous(st, name)
+	origin := reported.GetAnonymous()
+	if t, exists := st.Task(pod.TaskID(origin.GetContainerId())); exists {
+		return normalize([]*clusterpb.RestrictedWriter{writerOfTask(st, t)})
+	}
+	isCovered := false
+	if svc, exists := st.ServiceByName(service); exists {
+		for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
+			writers = append(writers, writerOfSpec(st, r.GetSpec()))
+			isCovered = isCovered || !r.GetCreatedAt().AsTime().After(reported.GetCreatedAt().AsTime())
+		}
+	}
+	if origin != nil && !isCovered && !origin.GetUnprivileged() {
+		writers = append(writers, &clusterpb.RestrictedWriter{Service: service, Stack: stack.Of(reported.GetSpec()), AdminOnly: true})
+	}
+	return normalize(writers)
+}
+
+// reportedAnonymous returns a node's report of an anonymous volume, or nil.
+func reportedAnonymous(st *state.State, name string) *clusterpb.NodeVolume {
+	for _, n := range state.VolumeHolders(st, name) {
+		if v := volume.On(n, name); v.GetAnonymous() != nil {
+			return v
+		}
+	}
+	return nil
+}

@@ -349,3 +349,41 @@ func TestStackIsTakenFromAnotherClustersBackups(t *testing.T) {
 		}
 	})
 }
+
+func TestCopyFromAnotherClusterStaysRestricted(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.do("service update -q --cap-add SYS_ADMIN shop_db", "swarm backup schedule run")
+		time.Sleep(time.Minute)
+		o.loseAll()
+		o.on = "i1"
+		o.muster("swarm init --advertise-addr "+o.Nodes["i1"].ControlAddr(), 0, "")
+		o.muster("backup restore -y -i key --source bucket --redeploy shop", 0, "only admins may read volume shop_data")
+		o.expectContent("i1", "orders", volumesOfShop("shop")...)
+		o.muster("stack services shop", 0, "shop_db .*1/1")
+		o.muster("backup restore -y -i key --source bucket --to staging shop", 0, "the same applies to staging_data")
+		o.muster("volume ls -q --filter label=muster.admin-only", 0, "^shop_data\nshop_log\nstaging_data\nstaging_log\n$")
+	})
+}
+
+func TestRestoreConfirmsNoGuessOfASecret(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		token := scenario.AddUser(o.T().Context(), o.Cluster, "both", "deployer,stack=shop", "deployer,stack=staging")
+		conn := scenario.DialAs(o.Cluster, o.Leader(), scenario.CertificateOf(o.T(), token))
+		defer conn.Close()
+		compare := func(guess string, patterns ...string) {
+			o.T().Helper()
+			o.RunWithInput("m1", guess, "secret update staging_password -", 0, "")
+			backups := o.Repositories.Backups("/shop_files")
+			conn.Expect(o.T().Context(), `RestoreStack name:"shop_files" backup:"`+backups[len(backups)-1].GetId()+`" stack:"staging" compare_only:true`, patterns...)
+		}
+		o.deployShop("staging", "other")
+		compare("first", scenario.Succeeds, "!secret")
+		compare("wrong", "has another value")
+
+		o.do("service update -q --cap-add SYS_ADMIN shop_db", "volume backups create shop_files")
+		for _, guess := range []string{"first", "wrong"} {
+			compare(guess, "only an admin can compare", "!has another value")
+		}
+		conn.Expect(o.T().Context(), `CreateFile content:"guess" spec{kind:FILE_KIND_SECRET name:"shop_restored.bank" `+scenario.StackLabel("shop")+`}`, scenario.NeedsAdmin)
+	})
+}

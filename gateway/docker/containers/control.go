@@ -15,6 +15,7 @@ import (
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/text"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	containerspb "github.com/muster/muster/proto/containers/v1"
 	insidepb "github.com/muster/muster/proto/inside/v1"
 	"github.com/muster/muster/proto/pod"
@@ -175,11 +176,18 @@ func (a api) wait(ctx context.Context, c *rest.Call, v view) error {
 	request.Removed = condition == standalonepb.AwaitContainerRequest_CONDITION_REMOVED
 	out := c.JSONStream() // send the headers now: clients block until they arrive
 	r, err := a.containers.WaitContainer(ctx, request)
-	if err == nil && !pod.Ended(r.GetStatus()) {
+	return out.Encode(waitResponse(request, r.GetStatus(), err))
+}
+
+// waitResponse returns the result of a wait for a task's container. Terraform waits for the removal of a removed service's
+// containers, and accepts no error except Docker's for a missing container.
+func waitResponse(request *containerspb.WaitContainerRequest, status *clusterpb.ContainerStatus, err error) container.WaitResponse {
+	if err == nil && !pod.Ended(status) && !request.GetRemoved() {
 		err = errors.New("the task has stopped, and the container has no exit status")
 	}
 	if err != nil {
-		return out.Encode(container.WaitResponse{StatusCode: -1, Error: &container.WaitExitError{Message: rest.ErrorOf(err).Message}})
+		message := rest.ErrorOf(rest.Missing(err, "container", request.GetContainerId())).Message
+		return container.WaitResponse{StatusCode: -1, Error: &container.WaitExitError{Message: message}}
 	}
-	return out.Encode(container.WaitResponse{StatusCode: int64(r.GetStatus().GetExitCode())})
+	return container.WaitResponse{StatusCode: int64(status.GetExitCode())}
 }

@@ -44,3 +44,18 @@ func TestTerminateWaitsOnlyForTheSignaledProcess(t *testing.T) {
 		})
 	}
 }
+
+// TestWaitForRemoval covers a container that is removed before the wait begins, and one that has never started.
+func TestWaitForRemoval(t *testing.T) {
+	request := &containerspb.WaitContainerRequest{ContainerId: "c1", Removed: true}
+	if got := waitResponse(request, nil, errdefs.ErrNotFound); got.Error == nil || got.Error.Message != "No such container: c1" {
+		t.Errorf("a missing container has the error %v", got.Error)
+	}
+	if got := waitResponse(request, nil, nil); got.Error != nil || got.StatusCode != 0 {
+		t.Errorf("a container that never started has status %d and the error %v", got.StatusCode, got.Error)
+	}
+	request.Removed = false
+	if got := waitResponse(request, nil, nil); got.Error == nil {
+		t.Error("a wait for the exit of a container that never started has succeeded")
+	}
+}

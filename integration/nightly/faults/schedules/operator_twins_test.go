@@ -54,6 +54,7 @@ var twinActions = []action{
 	{"override a held rollout", 2, canDeploy, withTwins(override("LISTEN_7000=never", "pause", statusTimedOut))},
 	{"override a paused rollout", 2, canDeploy, withTwins(override("STATUS=500", "pause", statusPaused))},
 	{"override an automatic rollback", 2, canDeploy, withTwins(override("STATUS=500", "rollback", statusRolledBack))},
+	{"reuse the name of the twins' removed secret", 2, canDeploy, withTwins((*operator).reuseTwinSecretName)},
 }
 
 func canRollTwinsBack(o *operator) bool { return canDeploy(o) && o.twins.canRollBack }

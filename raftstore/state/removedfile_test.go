@@ -9,6 +9,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
+	"github.com/muster/muster/proto/format"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/raftstore/state"
@@ -84,6 +85,21 @@ func TestRemovedSecretGoesWithItsLastUser(t *testing.T) {
 			s = storetest.Apply(t, s, state.RetireFile("f1"))
 			if _, kept := s.FileContent("f1", 1); unused != isLast || kept == isLast || state.HasRemovedFiles(s) == isLast {
 				t.Errorf("%s, step %d: unused = %t, content is kept = %t", name, i+1, unused, kept)
+			}
+		}
+	}
+}
+
+// TestTasksGetLabelsOfRemovedService includes a task that is created just after the removal.
+func TestTasksGetLabelsOfRemovedService(t *testing.T) {
+	for stateFormat, want := range map[uint32]string{format.Sixth: "", format.Seventh: "a"} {
+		web := serviceAt("s1", "web", 0)
+		web.GetPutService().GetSpec().Labels = map[string]string{"team": "a"}
+		s := storetest.State(t, append(threeNodes(stateFormat), web, state.CreateTask(&clusterpb.Task{Id: "t1", ServiceId: "s1"}))...)
+		s = storetest.Apply(t, s, state.DeleteService("s1"), state.CreateTask(&clusterpb.Task{Id: "t2", ServiceId: "s1"}))
+		for _, id := range []string{"t1", "t2"} {
+			if task, _ := s.Task(id); task.GetRemovedService().GetLabels()["team"] != want {
+				t.Errorf("in format %d, task %s has %v, want the team %q", stateFormat, id, task.GetRemovedService(), want)
 			}
 		}
 	}

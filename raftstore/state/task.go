@@ -226,6 +226,7 @@ func (tx *tx) createTask(c *raftpb.CreateTask) error {
 		return err
 	}
 	t.Files = tx.followedFiles(t) // the template may be an earlier task or an entry of the history
+	t.RemovedService = tx.removedServiceOf(t)
 	tx.shareSpec(t)
 	tx.setExpectations(t)
 	now := tx.stamp
@@ -255,6 +256,17 @@ func (tx *tx) recordRemovedService(svc *clusterpb.Service) {
 		t.Version, t.RemovedService = tx.index, removed
 		set(tx, &tx.tasks, t)
 	}
+}
+
+// removedServiceOf returns the record for a new task whose creation has lost a race with the removal of its service.
+func (tx *tx) removedServiceOf(t *clusterpb.Task) *clusterpb.RemovedService {
+	if _, exists := tx.services.get(t.GetServiceId()); exists {
+		return nil
+	}
+	for other := range tx.tasks.with(taskByService, t.GetServiceId()) {
+		return other.GetRemovedService()
+	}
+	return nil
 }
 
 // shareSpec makes a task point to its service's data wherever the two are equal, so that memory holds only one copy.

@@ -20,7 +20,7 @@ import (
 func (d diff) checkVersionChoice(old, next *clusterpb.Service) error {
 	if action := d.decision(old, next); action != "" {
 		o, task := serviceObject(old), old.GetSpec().GetTask()
-		if err := cmp.Or(d.before.checkCode(o, task, task), d.before.checkUnrestricted(old)); err != nil {
+		if err := cmp.Or(d.before.checkCode(o, task, task, old.GetFiles()...), d.before.checkUnrestricted(old)); err != nil {
 			return fmt.Errorf("%s needs the permission to roll the service back: %w", action, err)
 		}
 		return nil

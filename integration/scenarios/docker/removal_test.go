@@ -246,10 +246,13 @@ func TestRemovedSecretKeepsItsScope(t *testing.T) {
 		ann.Expect(ctx, `RollbackService service:"lent"`, scenario.OutOfScope)
 		ann.Expect(ctx, `RollbackService service:"web"`, scenario.Succeeds)
 		r.awaitContent("web", 1, "one")
-		const update = `UpdateService service:"web" spec{name:"web" labels{key:"team" value:"a"} replicated{replicas:1}
+		const update = `UpdateService service:"web" spec{name:"web" labels{key:"team" value:"a"} replicated{replicas:1} update{canary:1}
 			task{containers{image:"app:3" files{kind:FILE_KIND_SECRET name:"key"}}}}`
 		ann.Expect(ctx, update+` added_files{kind:FILE_KIND_SECRET name:"key"}`, scenario.OutOfScope)
 		ann.Expect(ctx, update, scenario.Succeeds)
+		c.Eventually("the canary to wait", func() bool { return len(c.Serving("web")) == 2 })
+		time.Sleep(time.Minute)
+		ann.Expect(ctx, `ControlRollout service:"web" action:ACTION_PROMOTE`, scenario.Succeeds)
 		r.awaitContent("web", 1, "one")
 	})
 }

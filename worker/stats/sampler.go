@@ -66,12 +66,15 @@ func New(cfg Config) *Sampler {
 
 // Run measures all tasks every usage.Period until ctx is done.
 func (s *Sampler) Run(ctx context.Context) error {
-	for isFirst := true; ; isFirst = false {
+	var previous time.Time
+	for {
 		if s.lock() {
+			now := time.Now()
 			s.refresh(&statspb.ListStatsRequest{})
-			if !isFirst { // a rate needs two measurements
-				s.sums.add(s.tasks)
+			if !previous.IsZero() { // a rate needs two measurements
+				s.sums.add(s.tasks, now.Sub(previous))
 			}
+			previous = now
 			s.unlock()
 		}
 		if !wait.Sleep(ctx, usage.Period-time.Since(s.epoch)%usage.Period) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -116,6 +117,22 @@ func TestWindows(t *testing.T) {
 		m.want(over(time.Hour, 20*time.Minute), "a 1h0m3s 40m13s 20m13s 13s 0s")
 		if rate, _ := usage.Mean(m.list(over(time.Hour, 0))[0]); rate.Cores != 1 {
 			t.Errorf("%+v, want one core", rate)
+		}
+	})
+}
+
+func TestStalledSamplerReportsNoPeakOfCPU(t *testing.T) {
+	onMachine(t, func(m *machine) {
+		m.start("a", "web")
+		go func() { _ = m.Run(m.t.Context()) }()
+		time.Sleep(time.Second)
+		m.lock()
+		time.Sleep(5*time.Minute + 4*time.Second)
+		m.unlock()
+		time.Sleep(6 * time.Second)
+		means, ok := m.TakeMeans()
+		if !ok || math.Abs(float64(means["web"].GetPoints()[0].GetCores())-1) > 0.001 {
+			t.Errorf("got %v, want one core", means)
 		}
 	})
 }

@@ -1,17 +1,22 @@
 package stats
 
 import (
+	"time"
+
 	samplespb "github.com/muster/muster/proto/samples/v1"
-	"github.com/muster/muster/proto/usage"
 )
 
 // sums adds up the periodic measurements of each service's tasks.
 type sums struct {
-	rounds    int
+	rounds int
+	// elapsed is the time that the rounds cover. Each covers more than a period if the sampler has stalled.
+	elapsed time.Duration
+	// byService has CPU time in place of cores.
 	byService map[string]*samplespb.Series
 }
 
-func (s *sums) add(tasks map[string]*task) {
+func (s *sums) add(tasks map[string]*task, elapsed time.Duration) {
+	s.elapsed += elapsed
 	if s.rounds++; s.byService == nil {
 		s.byService = make(map[string]*samplespb.Series)
 	}
@@ -28,7 +33,7 @@ func (s *sums) add(tasks map[string]*task) {
 		if !t.about.GetEnded() && !t.isStopped {
 			sum.Tasks++
 		}
-		sum.Cores += float32(used) / float32(usage.Period)
+		sum.Cores += float32(used)
 		sum.MemoryBytes += memory
 		sum.PeakMemoryBytes = max(sum.GetPeakMemoryBytes(), memory)
 		sum.MemoryLimitBytes = max(sum.GetMemoryLimitBytes(), uint64(t.about.GetLimitMemoryBytes()))
@@ -57,7 +62,7 @@ func (s *Sampler) TakeMeans() (byService map[string]*samplespb.Series, ok bool) 
 	for _, series := range taken.byService {
 		p := series.GetPoints()[0]
 		p.Tasks /= float32(taken.rounds)
-		p.Cores /= float32(taken.rounds)
+		p.Cores /= float32(max(taken.elapsed, 1))
 		p.MemoryBytes /= uint64(taken.rounds)
 	}
 	return taken.byService, taken.rounds > 0

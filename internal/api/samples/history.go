@@ -16,6 +16,9 @@ import (
 // OlderVersion is the reason for the gap of a node that records no samples.
 const OlderVersion = "it runs an older version of muster"
 
+// leftCluster is the reason for the gap of a removed node.
+const leftCluster = "it has left the cluster"
+
 // History is the samples of a period.
 type History struct {
 	Period
@@ -84,7 +87,8 @@ func (h History) GapsAt(s *samplespb.Series, step int) (gaps []*samplespb.Gap) {
 			continue
 		}
 		_, hasPoint := slices.BinarySearchFunc(s.GetPoints(), step, func(p *samplespb.Point, step int) int { return int(p.GetStep()) - step })
-		if isOngoing := !g.GetEnd().AsTime().Before(h.End); isOngoing || !hasPoint || slices.Contains(s.GetNodeIds(), g.GetNodeId()) {
+		hasNoLaterSamples := !g.GetEnd().AsTime().Before(h.End) || g.GetReason() == leftCluster
+		if hasNoLaterSamples || !hasPoint || slices.Contains(s.GetNodeIds(), g.GetNodeId()) {
 			gaps = append(gaps, g)
 		}
 	}

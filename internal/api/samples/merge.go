@@ -74,7 +74,7 @@ func (m *Merger) AddGaps(n Node, gaps []*samplespb.Gap) {
 func (m *Merger) AddLostNode(n Node, removedAt time.Time) {
 	before := Period{Start: m.period.Start, End: earlier(removedAt.Truncate(Resolution), m.period.End)}
 	if before.Start.Before(before.End) {
-		g := before.Gap("it has left the cluster")
+		g := before.Gap(leftCluster)
 		g.NodeId, g.NodeName = n.ID, n.Name
 		m.gaps = append(m.gaps, g)
 	}
@@ -104,6 +104,9 @@ func (m *Merger) AddSeries(n Node, series []*samplespb.Series) error {
 	}
 	return nil
 }
+
+// Points returns the number of points that have been merged.
+func (m *Merger) Points() int { return m.points }
 
 // Include returns the series of a subject, and adds an empty series if there is none.
 func (m *Merger) Include(s *samplespb.Subject) *samplespb.Series {

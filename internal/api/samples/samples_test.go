@@ -80,3 +80,15 @@ func TestGapOfADownNodeIncludesItsFirstMinute(t *testing.T) {
 		t.Errorf("got %v", m.gaps)
 	}
 }
+
+func TestRemovedNodeLeavesEverySeriesIncomplete(t *testing.T) {
+	p := Period{Start: time.Unix(0, 0), End: time.Unix(180, 0), Step: time.Minute}
+	m := NewMerger(p)
+	m.AddGaps(Node{ID: "idle"}, nil)
+	m.AddLostNode(Node{ID: "ingress"}, p.At(2))
+	h := History{Period: p, Gaps: m.gaps}
+	zeros := &samplespb.Series{Subject: &samplespb.Subject{Kind: Route}, Points: []*samplespb.Point{{Step: 0}, {Step: 1}, {Step: 2}}}
+	if before, after := h.GapsAt(zeros, 1), h.GapsAt(zeros, 2); len(before) != 1 || len(after) != 0 {
+		t.Errorf("got %v before the removal and %v after it", before, after)
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -35,6 +36,8 @@ const (
 	connectTimeout, readTimeout = 3 * time.Second, 20 * time.Second
 	// maxReason limits a node's error in a gap, in bytes.
 	maxReason = 200
+	// smallPoints is the size up to which a request is served even if others have reached [samples.MaxPoints] together.
+	smallPoints = samples.MaxPoints / 10
 )
 
 // Server implements HistoryService.
@@ -48,6 +51,7 @@ type Server struct {
 	Dial func(id, addr string) (*grpc.ClientConn, error)
 
 	removals removals
+	points   atomic.Int64
 }
 
 // GetHistory returns the series of a period.
@@ -63,7 +67,8 @@ func (s *Server) GetHistory(r *samplespb.GetHistoryRequest, stream samplespb.His
 	}
 	known := catalog{st: st, removed: s.removals.update(s.Events.View(), s.Milestones.Saved(), time.Now())}
 	sel := known.expand(r.GetSelector())
-	q := &query{period: p, selector: sel, merger: samples.NewMerger(p)}
+	q := &query{period: p, selector: sel, allPoints: &s.points, merger: samples.NewMerger(p)}
+	defer func() { s.points.Add(-int64(q.merger.Points())) }()
 	g, ctx := errgroup.WithContext(stream.Context())
 	g.SetLimit(parallel)
 	for _, n := range nodes {
@@ -100,6 +105,8 @@ func selectNodes(st *state.State, ids []string) (nodes []*clusterpb.Node, err er
 type query struct {
 	period   samples.Period
 	selector *samplespb.Selector
+	// allPoints is the number of points that all requests have in memory.
+	allPoints *atomic.Int64
 
 	mu     sync.Mutex
 	merger *samples.Merger
@@ -107,20 +114,39 @@ type query struct {
 
 // addNode merges the samples of a node, or a gap if it fails. It fails only if the request is too large or was canceled.
 func (q *query) addNode(ctx context.Context, n *clusterpb.Node, dial func(id, addr string) (*grpc.ClientConn, error)) error {
-	found, err := q.read(ctx, n, dial)
+	source := samples.Node{ID: n.GetId(), Name: lifecycle.NodeName(n), JoinedAt: n.GetCreatedAt().AsTime()}
+	var errMerge error
+	gaps, err := q.read(ctx, n, dial, func(series []*samplespb.Series) error {
+		errMerge = q.merge(source, series)
+		return errMerge
+	})
 	switch {
+	case errMerge != nil:
+		return errMerge
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case errdefs.IsInvalidArgument(err):
 		return samples.ErrTooManyPoints() // the rest of the request is valid
 	case err != nil:
-		found = &samplespb.ReadSamplesResponse{Gaps: []*samplespb.Gap{q.period.Gap(reason(err))}}
+		gaps = []*samplespb.Gap{q.period.Gap(reason(err))}
 	}
-	source := samples.Node{ID: n.GetId(), Name: lifecycle.NodeName(n), JoinedAt: n.GetCreatedAt().AsTime()}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.merger.AddGaps(source, found.GetGaps())
-	return q.merger.AddSeries(source, found.GetSeries())
+	q.merger.AddGaps(source, gaps)
+	return nil
+}
+
+// merge adds one response of a node. It fails if this request has too many points, alone or together with others.
+func (q *query) merge(source samples.Node, series []*samplespb.Series) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	before := q.merger.Points()
+	err := q.merger.AddSeries(source, series)
+	all := q.allPoints.Add(int64(q.merger.Points() - before))
+	if err == nil && all > samples.MaxPoints && q.merger.Points() > smallPoints {
+		return errdefs.ErrResourceExhausted.WithMessage("this manager is serving other large requests for samples: retry, or use a longer step")
+	}
+	return err
 }
 
 func reason(err error) string {
@@ -135,8 +161,11 @@ func reason(err error) string {
 	return text.Clean(errtext.Line(err), maxReason)
 }
 
-// read returns all responses of a node as one.
-func (q *query) read(ctx context.Context, n *clusterpb.Node, dial func(id, addr string) (*grpc.ClientConn, error)) (*samplespb.ReadSamplesResponse, error) {
+// read returns the gaps of a node. It passes each response's series to add, so that memory does not grow with the number
+// of nodes.
+func (q *query) read(
+	ctx context.Context, n *clusterpb.Node, dial func(id, addr string) (*grpc.ClientConn, error), add func([]*samplespb.Series) error,
+) ([]*samplespb.Gap, error) {
 	addr := n.GetDescription().GetControlAddr()
 	if lifecycle.Down(n) || addr == "" {
 		return nil, errors.New("it is down")
@@ -155,15 +184,18 @@ func (q *query) read(ctx context.Context, n *clusterpb.Node, dial func(id, addr 
 	if err != nil {
 		return nil, err
 	}
-	return receive(stream)
+	return receive(stream, add)
 }
 
-func receive(stream samplespb.SampleService_ReadSamplesClient) (*samplespb.ReadSamplesResponse, error) {
-	all, err := stream.Recv()
+func receive(stream samplespb.SampleService_ReadSamplesClient, add func([]*samplespb.Series) error) ([]*samplespb.Gap, error) {
+	first, err := stream.Recv()
 	for size := 0; err == nil; {
 		var resp *samplespb.ReadSamplesResponse
 		if resp, err = stream.Recv(); errors.Is(err, io.EOF) {
-			return all, nil
+			return first.GetGaps(), nil
+		}
+		if err != nil {
+			return nil, err
 		}
 		for _, s := range resp.GetSeries() {
 			size += max(1, len(s.GetPoints()))
@@ -171,7 +203,7 @@ func receive(stream samplespb.SampleService_ReadSamplesClient) (*samplespb.ReadS
 		if size > samples.MaxPoints {
 			return nil, errors.New("it sent too many samples")
 		}
-		all.Series = append(all.Series, resp.GetSeries()...)
+		err = add(resp.GetSeries())
 	}
 	return nil, err
 }

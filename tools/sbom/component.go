@@ -33,6 +33,25 @@ func debianPackage(name, version string) component {
 	return library("deb/debian", name, version, filepath.Join("/usr/share/doc", name))
 }
 
+// npmPackages reads a list of packages. Their directories are next to it.
+func npmPackages(list string) (all []component, err error) {
+	content, err := os.ReadFile(list)
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(string(content)) {
+		dir, pinned, _ := strings.Cut(strings.TrimSpace(line), " ")
+		at := strings.LastIndex(pinned, "@")
+		if at <= 0 {
+			return nil, fmt.Errorf("line %q: use DIRECTORY PACKAGE@VERSION", line)
+		}
+		c := library("npm", pinned[:at], pinned[at+1:], filepath.Join(filepath.Dir(list), dir))
+		c.URL = strings.Replace(c.URL, "/@", "/%40", 1) // a package URL escapes the scope's prefix
+		all = append(all, c)
+	}
+	return all, nil
+}
+
 // toolchain holds the directories in which Go stores source code.
 type toolchain struct{ GOROOT, GOMODCACHE string }
 

@@ -2,7 +2,7 @@
 // sbom.cdx.json (CycloneDX 1.5) and THIRD-PARTY-LICENSES, whose texts come from the module cache. A
 // component without a license is an error.
 //
-//	sbom -version VERSION -out DIR [-deb PACKAGE=VERSION]... PROGRAM...
+//	sbom -version VERSION -out DIR [-deb PACKAGE=VERSION]... [-npm LIST] PROGRAM...
 package main
 
 import (
@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	var debs []component
+	var others []component
 	version := flag.String("version", "", "the version of muster")
 	out := flag.String("out", ".", "the directory to write to")
 	flag.Func("deb", "a Debian package that is linked in, as PACKAGE=VERSION", func(s string) error {
@@ -28,11 +28,16 @@ func main() {
 		if !ok {
 			return errors.New("use PACKAGE=VERSION")
 		}
-		debs = append(debs, debianPackage(name, v))
+		others = append(others, debianPackage(name, v))
 		return nil
 	})
+	flag.Func("npm", "a list of embedded npm packages, with lines such as \"DIRECTORY PACKAGE@VERSION\"", func(list string) error {
+		packages, err := npmPackages(list)
+		others = append(others, packages...)
+		return err
+	})
 	flag.Parse()
-	if err := run(context.Background(), *version, *out, debs, flag.Args()); err != nil {
+	if err := run(context.Background(), *version, *out, others, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "sbom:", err)
 		os.Exit(1)
 	}

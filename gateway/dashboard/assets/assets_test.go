@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io/fs"
+	"os"
 	"path"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 func TestLibrariesAreUnchangedAndLicensed(t *testing.T) {
 	sums, _ := files.ReadFile("third_party/SHA256SUMS")
+	packages, _ := os.ReadFile("third_party/PACKAGES")
 	names, _ := fs.Glob(files, "third_party/*/*")
 	if want := strings.Count(string(sums), "\n"); len(names) != want {
 		t.Errorf("%d files for %d checksums", len(names), want)
@@ -22,6 +24,9 @@ func TestLibrariesAreUnchangedAndLicensed(t *testing.T) {
 		}
 		if _, ok := Get(path.Dir(name) + "/LICENSE"); !ok {
 			t.Errorf("%s has no licence", name)
+		}
+		if !strings.Contains("\n"+string(packages), "\n"+path.Base(path.Dir(name))+" ") {
+			t.Errorf("%s is missing from the SBOM: run third_party/update", name)
 		}
 	}
 }

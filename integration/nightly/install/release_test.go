@@ -256,7 +256,7 @@ func (m *bootedMachine) checkInstalled(prefix string) {
 	m.must(`cd ` + prefix + `/share
 		zgrep -q replicas man/man1/muster-service-create.1.gz
 		. bash-completion/completions/muster; complete -p muster
-		for part in containerd/v2 opencontainers/runc restic/restic hashicorp/raft libseccomp-dev; do
+		for part in containerd/v2 opencontainers/runc restic/restic hashicorp/raft libseccomp-dev uplot xterm/xterm; do
 			grep -q "$part@" doc/muster/sbom.cdx.json
 			grep -q "^==== .*$part " doc/muster/THIRD-PARTY-LICENSES
 		done

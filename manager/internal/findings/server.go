@@ -55,7 +55,8 @@ func New(current func() *state.State, nodes Nodes) *Server {
 // ListFindings returns the cluster's findings.
 func (s *Server) ListFindings(ctx context.Context, r *whypb.ListFindingsRequest) (*whypb.ListFindingsResponse, error) {
 	if r.GetQuick() {
-		return &whypb.ListFindingsResponse{Findings: s.Quick(ctx)}, nil
+		v := s.recentSurvey(ctx)
+		return &whypb.ListFindingsResponse{Findings: s.list(v).findings, Incomplete: v.started.IsZero()}, nil
 	}
 	v, err := s.runSurvey(ctx)
 	if err != nil {

@@ -186,7 +186,10 @@ func parseInput(r *http.Request) error {
 }
 
 func (s *Server) newRequest(r *http.Request, rt ui.Route, sess *session.Session, conn grpc.ClientConnInterface) *ui.Request {
-	req := &ui.Request{Conn: conn, Log: s.cfg.Log, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: sess.Role, Diagnoses: &s.diagnoses}
+	req := &ui.Request{
+		Conn: conn, Log: s.cfg.Log, URL: r.URL, Name: r.PathValue("name"), Form: r.PostForm, Link: sess.Role,
+		Diagnoses: &s.diagnoses, FindingCache: &s.findings,
+	}
 	req.Allows = func(method, path string) bool { return s.allows(sess.Role, req.User, method, path) }
 	req.Permission = func(method, path string) access.Permission {
 		other, _ := s.route(method, path)

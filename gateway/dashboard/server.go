@@ -75,6 +75,7 @@ type Server struct {
 	byPattern map[string]ui.Route
 	requests  [session.Admin + 1]atomic.Int32
 	diagnoses ui.Diagnoses
+	findings  ui.FindingCache
 }
 
 // New returns a dashboard. It fails if the certificate cannot be read or generated.

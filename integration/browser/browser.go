@@ -170,10 +170,11 @@ func (b *Browser) AwaitText(selector, pattern string) {
 	b.Await(fmt.Sprintf(`$$(%q).some(e => RegExp(%q).test(e.innerText.replace(/\s+/g, " ")))`, selector, pattern))
 }
 
-// AwaitContent waits until a page has replaced its placeholders, and a live page has received its first update.
+// AwaitContent waits until a page has replaced its placeholders and drawn its charts, and a live page has received its
+// first update.
 func (b *Browser) AwaitContent() {
 	b.t.Helper()
-	b.Await(`!$("main script[src$='/verify.js']") && ($("#live")?.textContent ?? "live") == "live"`)
+	b.Await(`!$("main script[src$='/verify.js']") && ($("#live")?.textContent ?? "live") == "live" && !$(".plot:empty")`)
 }
 
 // Open loads a URL as if it was typed.

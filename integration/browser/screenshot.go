@@ -23,6 +23,7 @@ func (b *Browser) Screenshots(name string) {
 		pageHeight, _ := b.Eval("document.documentElement.scrollHeight").(float64)
 		for _, colors := range []string{"dark", "light"} {
 			b.Screen(width, min(int(pageHeight), maxScreenshotHeight), colors)
+			b.Eval("new Promise(drawn => requestAnimationFrame(() => requestAnimationFrame(drawn)))") // charts follow the screen
 			var png struct{ Data []byte }
 			b.must(b.call("Page.captureScreenshot", params{"optimizeForSpeed": true}, &png))
 			b.must(os.WriteFile(filepath.Join(ScreenshotDir(), fmt.Sprintf("%s-%d-%s.png", name, width, colors)), png.Data, 0o644))

@@ -175,6 +175,8 @@ var limitSections = []struct {
 		{"Session lifetime", "duration(gateway/dashboard/session.Lifetime), or duration(gateway/dashboard/session.IdleTimeout) if idle"},
 		{"Unfinished single sign-on attempts", "count(gateway/dashboard/internal/sso.maxPending), each for duration(gateway/dashboard/internal/sso.Lifetime)"},
 		{"Single sign-on attempts per address", "count(gateway/dashboard.maxSSOStarts) per minute"},
+		{"Lines per chart", "count(gateway/dashboard/internal/chart.maxLines)"},
+		{"Deploys and findings marked on a chart", "count(gateway/dashboard/internal/observe.maxChartMarks)"},
 		{"Services diagnosed per live page", "count(gateway/dashboard/internal/service.maxProblems)"},
 		{"Diagnoses per service and user", "one every duration(gateway/dashboard/internal/ui.diagnosisInterval)"},
 		{"Concurrent diagnoses", "count(gateway/dashboard/internal/ui.maxDiagnoses)"},

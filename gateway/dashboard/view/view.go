@@ -33,7 +33,7 @@ type (
 
 // The contents of pages.
 var (
-	Overview   = overview.NewPage()
+	Overview   = overview.Page
 	Missing    = ui.Missing
 	Services   = service.List
 	Slots      = service.Slots

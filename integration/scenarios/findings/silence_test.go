@@ -198,7 +198,7 @@ func TestSilencesAreScopedLikeTheirSubjects(t *testing.T) {
 		v.Expect("GET /health", 200, "working, with errors", "· Silence")
 		v.Expect("POST /silences?code=no-node-fits&subject=service/a_web&reason=x&duration=soon", 400, "duration")
 		v.Expect("POST /silences?code=no-node-fits&subject=service/a_web&reason=<i>own&duration=7d", 200)
-		v.Expect("GET /health", 200, "&lt;i&gt;own", "!with errors|private")
+		v.Expect("GET /health", 200, "&lt;i&gt;own", "silenced error no-node-fits", "!with errors|private")
 		v.Expect("GET /silences", 200, "ci-a &lt;i&gt;own", "!private")
 		for s := range state.Silences(c.State()) {
 			if s.GetUser() == "ci-a" {

@@ -82,7 +82,7 @@ document.addEventListener("visibilitychange", connect);
 // already works meanwhile.
 await new Promise((resolve) => setTimeout(resolve, 100));
 ({ default: htmx } = await import("../third_party/htmx/htmx.esm.min.js"));
-// actions.js sets data-keep on edited forms and on their results.
-htmx.config.morphSkip = "[data-keep], dialog[open]";
+// actions.js sets data-keep on edited forms and on their results. charts.js draws into each plot.
+htmx.config.morphSkip = "[data-keep], dialog[open], .plot";
 htmx.config.morphIgnore.push("open", "tabindex");
 connect();

@@ -12,7 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 )
 
-func TestBackupStatus(t *testing.T) {
+func TestBackupState(t *testing.T) {
 	const day = 24 * time.Hour
 	taken := time.Date(2026, 1, 1, 0, 0, 1, 0, time.UTC)
 	for _, tt := range []struct {
@@ -20,21 +20,21 @@ func TestBackupStatus(t *testing.T) {
 		age      time.Duration
 		failures uint32
 		version  uint64
-		want     ui.Status
+		want     string
 	}{
-		{"@daily", time.Hour, 0, 1, ui.Status{Text: "up to date", Tone: ui.Good}},
-		{"@daily", day, 1, 1, ui.Status{Text: "failing", Tone: ui.Warn}},
-		{"@daily", 2 * day, 9, 1, ui.Status{Text: "failing", Tone: ui.Bad}},
-		{"@daily", 2 * day, 0, 1, ui.Status{Text: "overdue", Tone: ui.Bad}},
-		{"@daily", time.Hour, 0, 8, ui.Status{Text: "outdated", Tone: ui.Warn}},
-		{"@yearly", 7 * day, 0, 1, ui.Status{Text: "up to date", Tone: ui.Good}},
-		{"@yearly", 9 * day, 0, 1, ui.Status{Text: "no recent backup", Tone: ui.Warn}},
+		{"@daily", time.Hour, 0, 1, "up to date"},
+		{"@daily", day, 1, 1, "failing"},
+		{"@daily", 2 * day, 9, 1, "failing"},
+		{"@daily", 2 * day, 0, 1, "overdue"},
+		{"@daily", time.Hour, 0, 8, "outdated"},
+		{"@yearly", 7 * day, 0, 1, "up to date"},
+		{"@yearly", 9 * day, 0, 1, "no recent backup"},
 	} {
-		got, warning := backupStatus(&clusterpb.Cluster{Backups: &clusterpb.BackupSchedule{
+		got, warning := backupState(&clusterpb.Cluster{Backups: &clusterpb.BackupSchedule{
 			Spec: &clusterpb.BackupSpec{Schedule: tt.schedule}, Failures: tt.failures, Version: tt.version,
 			LastSuccess: &clusterpb.BackupAttempt{At: timestamppb.New(taken), Name: "muster-c-20260101T000001Z-7.age"},
 		}}, taken.Add(tt.age))
-		if got != tt.want || (warning != "") != got.Troubled() {
+		if got != tt.want || (warning == "") != (got == "up to date") {
 			t.Errorf("%+v: got %v, %q", tt, got, warning)
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // backupPage offers no download, because a backup contains the cluster's CA and secrets.
@@ -61,37 +62,59 @@ type fileRow struct {
 // Texts returns the searchable text of the row.
 func (f fileRow) Texts() []string { return []string{f.String(), f.At.Format(time.DateTime)} }
 
-// backupStatus returns the status of the cluster's backups, and an explanation if the status needs attention.
-func backupStatus(c *clusterpb.Cluster, now time.Time) (_ ui.Status, warning string) {
+// backupState returns the state of the cluster's backups, and an explanation unless they are up to date.
+func backupState(c *clusterpb.Cluster, now time.Time) (state, warning string) {
 	b := c.GetBackups()
 	last := "no backup has succeeded"
 	if at := b.GetLastSuccess().GetAt(); at != nil {
 		last = "the last backup succeeded " + human.Ago(at, now)
 	}
 	shared, missing := lineage.Warnings(b)
-	switch overdue := backup.Overdue(b, now); {
+	switch {
 	case b == nil:
-		return ui.Status{Text: "not scheduled", Tone: ui.Warn}, "no backups are scheduled: without a backup, losing all managers loses the cluster's services and secrets"
+		return "not scheduled", "no backups are scheduled: without a backup, losing all managers loses the cluster's services and secrets"
 	case b.GetFailures() > 0:
-		s := ui.Status{Text: "failing", Tone: ui.Warn}
-		if overdue {
-			s.Tone = ui.Bad
-		}
-		return s, fmt.Sprintf("backups fail (%d in a row), and %s: %s", b.GetFailures(), last, human.Printable(b.GetLastFailure().GetErr()))
-	case overdue:
-		return ui.Status{Text: "overdue", Tone: ui.Bad}, "the scheduled backup is overdue: " + last
+		return "failing", fmt.Sprintf("backups fail (%d in a row), and %s: %s", b.GetFailures(), last, human.Printable(b.GetLastFailure().GetErr()))
+	case backup.Overdue(b, now):
+		return "overdue", "the scheduled backup is overdue: " + last
 	case b.GetLastSuccess() == nil:
-		return ui.Status{Text: "pending", Tone: ui.Warn}, "the first scheduled backup has not finished yet"
+		return "pending", "the first scheduled backup has not finished yet"
 	case missing != "":
-		return ui.Status{Text: "backup missing", Tone: ui.Warn}, missing
+		return "backup missing", missing
 	case shared != "":
-		return ui.Status{Text: "destination shared", Tone: ui.Warn}, shared
+		return "destination shared", shared
 	case backup.Outdated(c) != "":
-		return ui.Status{Text: "outdated", Tone: ui.Warn}, backup.Outdated(c) + ": nodes would reject a cluster restored from it"
+		return "outdated", backup.Outdated(c) + ": nodes would reject a cluster restored from it"
 	case now.Sub(b.GetLastSuccess().GetAt().AsTime()) > oldBackup:
-		return ui.Status{Text: "no recent backup", Tone: ui.Warn}, last + ": take a backup now, or schedule backups more often"
+		return "no recent backup", last + ": take a backup now, or schedule backups more often"
 	}
-	return ui.Status{Text: "up to date", Tone: ui.Good}, ""
+	return "up to date", ""
+}
+
+// backupHealth selects the findings of the cluster's own backups.
+func backupHealth(all ui.Health) ui.Health {
+	failures := all.Only(whypb.Cause_CAUSE_BACKUP_FAILED, whypb.Cause_CAUSE_BACKUP_MISSING, whypb.Cause_CAUSE_BACKUP_DESTINATION_SHARED)
+	return failures.Where(func(f *clusterpb.Finding) bool {
+		return f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_CLUSTER
+	})
+}
+
+// LoadBackupAdvice returns the data of the template "backup-advice". It is empty if the cluster does not respond.
+func LoadBackupAdvice(ctx context.Context, r *ui.Request) string {
+	c, err := ui.GetCluster(ctx, r.Conn, detailTimeout)
+	if err != nil {
+		return ""
+	}
+	return backupAdvice(r, c, r.Findings().All())
+}
+
+// backupAdvice reports a missing or infrequent schedule, which is not a finding, to the users who can fix it.
+func backupAdvice(r *ui.Request, c *clusterpb.Cluster, all ui.Health) string {
+	if !r.Allows("POST", "/backups/run") || len(backupHealth(all).Findings) > 0 {
+		return ""
+	}
+	_, warning := backupState(c, time.Now())
+	return warning
 }
 
 func loadBackups(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
@@ -101,7 +124,11 @@ func loadBackups(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	}
 	b := c.GetBackups()
 	v := backupView{Scheduled: b != nil, Attempts: attemptsOf(b)}
-	if s.Status, v.Warning = backupStatus(c, time.Now()); b == nil {
+	state := ui.Status{Tone: ui.Good}
+	if state.Text, v.Warning = backupState(c, time.Now()); v.Warning != "" {
+		state.Tone = ui.Muted
+	}
+	if s.Status = backupHealth(r.Findings().All()).Tint(state); b == nil {
 		return v, nil
 	}
 	s.Facts = scheduleFacts(c)

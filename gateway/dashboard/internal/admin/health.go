@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/finding/healthreport"
@@ -23,33 +21,18 @@ var healthPage = ui.Content{Template: Templates.Named("health"), Load: loadHealt
 // detailTimeout limits a call for details that the health page can omit, in case the leader has just been lost.
 const detailTimeout = time.Second
 
-// Finding is a problem of the cluster's health.
-type Finding struct {
-	// Severity is "error" or "warning".
-	Severity ui.Status
-	// Message describes the problem and its remedy.
-	Message string
-	// Code, Remedy and Commands are set if the problem is in the list of findings.
-	Code, Remedy string
-	Commands     []string
-	// NodeID is set for the problem of a node.
-	NodeID string
-	// Details links to the page that has more information, if one exists.
-	Details ui.Link
-	// Silence describes the problem's silence. SilenceSubject is set if the session may ask for one.
-	Silence, SilenceSubject string
-}
-
 type healthView struct {
 	healthreport.Report
 	HasQuorum       bool
 	Summary, Leader string
 	// Reachable counts the voters that responded.
 	Reachable uint32
-	Findings  []Finding
-	Silenced  []Finding
-	Rows      []managerRow
-	Versions  []versionRow
+	Findings  ui.List[ui.FindingRow]
+	// Notes are the problems of the health check that are not findings, such as changes in progress.
+	Notes        []healthreport.Problem
+	BackupAdvice string
+	Rows         []managerRow
+	Versions     []versionRow
 }
 
 type managerRow struct {
@@ -66,86 +49,28 @@ type versionRow struct {
 	Nodes   int
 }
 
-// healthResult is the result of a health check. The cluster is nil if there is no quorum.
-type healthResult struct {
-	report  healthreport.Report
-	cluster *clusterpb.Cluster
-}
-
-func checkHealth(ctx context.Context, conn grpc.ClientConnInterface) (healthResult, error) {
-	h, err := quorumpb.NewHealthServiceClient(conn).GetHealth(ctx, &quorumpb.GetHealthRequest{})
-	if err != nil {
-		return healthResult{}, err
-	}
-	c := healthResult{report: healthreport.Of(h)}
-	if healthreport.HasQuorum(c.report) {
-		c.cluster, _ = ui.GetCluster(ctx, conn, detailTimeout) // the report is useful without it
-	}
-	return c, nil
-}
-
-// findings returns the problems, errors first.
-func (c healthResult) findings(r *ui.Request) (all []Finding) {
-	backups := ui.Link{Text: "Backups", Path: "/backups"}
-	for _, p := range c.report.Problems {
-		f := Finding{Severity: ui.Status{Text: p.Severity, Tone: toneOf(p)}, Message: human.Printable(p.Message), NodeID: p.NodeID}
-		f.Code, f.Remedy, f.Commands = p.Code, human.Printable(p.Remedy), p.Commands
-		switch {
-		case c.cluster == nil: // add no link, because the linked pages need a quorum
-		case p.NodeID != "":
-			f.Details = ui.Link{Text: "Diagnose", Path: "/nodes/" + p.NodeID + "/why"}
-		case p.Check == "service":
-			f.Details = ui.Link{Text: "Service", Path: "/services/" + p.Subject}
-		case p.Check == "route":
-			f.Details = ui.Link{Text: "Routes", Path: "/routes"}
-		case p.Check == "backup":
-			f.Details = backups
-		case p.Check == "worker":
-			f.Details = ui.Link{Text: "Nodes", Path: "/nodes"}
-		}
-		if f.Details.Path != "" && !r.Allows("GET", f.Details.Path) {
-			f.Details = ui.Link{}
-		}
-		f.Silence = p.Silence
-		if c.cluster != nil && r.Allows("POST", "/silences") {
-			f.SilenceSubject = p.SilenceSubject
-		}
-		all = append(all, f)
-	}
-	// The managers report a backup problem only if a schedule is missed. A missing or infrequent schedule is reported
-	// here, and only to users who can fix it.
-	reported := slices.ContainsFunc(c.report.Problems, func(p healthreport.Problem) bool { return p.Check == "backup" })
-	if c.cluster != nil && !reported && r.Allows("POST", "/backups/run") {
-		if _, warning := backupStatus(c.cluster, time.Now()); warning != "" {
-			all = append(all, Finding{Severity: ui.Status{Text: "warning", Tone: ui.Warn}, Message: warning, Details: backups})
-		}
-	}
-	return all
-}
-
-func toneOf(p healthreport.Problem) ui.Tone {
-	if p.Severity == "error" {
-		return ui.Bad
-	}
-	return ui.Warn
-}
-
 func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	s.EventFilters = []string{"type=" + event.Node, "type=" + event.Cluster}
-	c, err := checkHealth(ctx, r.Conn)
+	h, err := quorumpb.NewHealthServiceClient(r.Conn).GetHealth(ctx, &quorumpb.GetHealthRequest{})
 	if err != nil {
 		return nil, err
 	}
-	v := healthView{Report: c.report, HasQuorum: healthreport.HasQuorum(c.report), Summary: healthreport.Quorum(c.report)}
-	for _, f := range c.findings(r) {
-		if f.Silence == "" {
-			v.Findings = append(v.Findings, f)
-		} else {
-			v.Silenced = append(v.Silenced, f)
+	report := healthreport.Of(h)
+	v := healthView{Report: report, HasQuorum: healthreport.HasQuorum(report), Summary: healthreport.Quorum(report)}
+	var listed []*clusterpb.Finding
+	for i, p := range h.GetProblems() {
+		if p.GetFinding() != nil {
+			listed = append(listed, p.GetFinding())
+			continue
 		}
+		note := report.Problems[i]
+		note.Message = human.Printable(note.Message)
+		v.Notes = append(v.Notes, note)
 	}
-	for _, m := range c.report.Managers {
-		v.Rows = append(v.Rows, c.managerRow(m))
+	health := ui.IndexFindings(listed, true, nil, nil).All()
+	v.Findings, s.Status = ui.Search(r, findingRows(r, health, v.HasQuorum)), clusterStatus(report, health)
+	for _, m := range report.Managers {
+		v.Rows = append(v.Rows, managerRowOf(report, m))
 		if m.Leader {
 			v.Leader = human.Printable(m.Hostname)
 		}
@@ -153,38 +78,70 @@ func loadHealth(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 			v.Reachable++
 		}
 	}
-	switch {
-	case !v.HasQuorum:
-		s.Status = ui.Status{Text: "no quorum", Tone: ui.Bad}
-	case !v.Healthy:
-		s.Status = ui.Status{Text: "unhealthy", Tone: ui.Bad}
-	case c.report.HasErrors:
-		s.Status = ui.Status{Text: "working, with errors", Tone: ui.Bad}
-	case len(v.Findings) > 0:
-		s.Status = ui.Status{Text: "healthy, with warnings", Tone: ui.Warn}
-	default:
-		s.Status = ui.Status{Text: "healthy", Tone: ui.Good}
+	if !v.HasQuorum {
+		return v, nil
 	}
-	if c.cluster != nil {
-		s.Facts = []ui.Fact{ui.Plain("Cluster ID", c.cluster.GetId()), ui.Plain("Root certificate expires", rootExpiry(c.cluster))}
-		v.Versions = nodeVersions(ctx, r, s)
+	if c, err := ui.GetCluster(ctx, r.Conn, detailTimeout); err == nil { // the report is useful without it
+		s.Facts = []ui.Fact{ui.Plain("Cluster ID", c.GetId()), ui.Plain("Root certificate expires", rootExpiry(c))}
+		v.Versions, v.BackupAdvice = nodeVersions(ctx, r, s), backupAdvice(r, c, health)
 	}
 	return v, nil
 }
 
-func (c healthResult) managerRow(m healthreport.Manager) managerRow {
+func findingRows(r *ui.Request, health ui.Health, hasQuorum bool) (rows []ui.FindingRow) {
+	for _, f := range health.Findings {
+		row := r.FindingRowOf(f)
+		if !hasQuorum { // the subject's page and a silence both need a leader
+			row.Subject.Path, row.SilenceSubject = "", ""
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// clusterStatus agrees with "swarm health".
+func clusterStatus(report healthreport.Report, health ui.Health) ui.Status {
+	switch {
+	case !healthreport.HasQuorum(report):
+		return ui.Status{Text: "no quorum", Tone: ui.Bad}
+	case !report.Healthy:
+		return ui.Status{Text: "unhealthy", Tone: ui.Bad}
+	case health.Tone() == ui.Bad:
+		return ui.Status{Text: "working, with errors", Tone: ui.Bad}
+	case health.Tone() == ui.Warn:
+		return ui.Status{Text: "healthy, with warnings", Tone: ui.Warn}
+	case health.Tone() == ui.Muted:
+		return ui.Status{Text: "healthy, with silenced findings", Tone: ui.Muted}
+	}
+	return ui.Status{Text: "healthy", Tone: ui.Good}
+}
+
+func toneOf(p healthreport.Problem) ui.Tone {
+	switch {
+	case p.Silence != "":
+		return ui.Muted
+	case p.Severity == "error":
+		return ui.Bad
+	}
+	return ui.Warn
+}
+
+func managerRowOf(report healthreport.Report, m healthreport.Manager) managerRow {
 	row := managerRow{
 		Cells: healthreport.Format(m, human.Size), Link: ui.Link{Text: human.Printable(m.Hostname)},
 		ID: m.ID, Addr: human.Printable(m.Addr), Version: human.Printable(m.Version), Tones: make(map[string]string),
 	}
-	if c.cluster != nil {
+	if healthreport.HasQuorum(report) {
 		row.Link.Path = "/nodes/" + m.ID
 	}
 	row.State = ui.Status{Text: row.Status, Tone: ui.Good}
 	// Errors are listed before warnings. Iterate backward, so that an error's tone overwrites a warning's tone.
-	for _, p := range slices.Backward(c.report.Problems) {
-		if p.NodeID == m.ID {
-			row.Tones[p.Check], row.State.Tone = "toned "+toneOf(p).String(), toneOf(p)
+	for _, p := range slices.Backward(report.Problems) {
+		if p.NodeID != m.ID {
+			continue
+		}
+		if row.State.Tone = min(row.State.Tone, toneOf(p)); p.Silence == "" {
+			row.Tones[p.Check] = "toned " + toneOf(p).String()
 		}
 	}
 	return row

@@ -71,7 +71,8 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	defer cancel()
 	_ = s.LoadNodes(limited, r) // without a leader, the page shows the node's ID instead of its name
 	main := pod.Main(own.GetSpec().GetTask())
-	s.Title, s.Path, s.Tabs, s.Status = own.GetName(), "/containers/"+url.PathEscape(r.Name), []string{"Overview", "Logs"}, status(c)
+	s.Title, s.Path, s.Tabs = own.GetName(), "/containers/"+url.PathEscape(r.Name), []string{"Overview", "Logs"}
+	s.Status, s.Health = status(c, r.Findings()), healthOf(c, r.Findings())
 	s.ContainerID, s.ContainerNodeID = own.GetId(), nodeID
 	s.Facts = []ui.Fact{
 		{Name: "Node", Value: s.NodeLink(nodeID)},
@@ -109,7 +110,7 @@ func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 		Container: own, Node: s.NodeLink(s.Container.GetTask().GetNodeId()), ReadOnly: len(s.Actions) == 0,
 		Err: human.Printable(own.GetStatus().GetErr()),
 	}
-	if s.Status.Tone == ui.Bad {
+	if s.Status.Troubled() || state(s.Container).Tone == ui.Muted {
 		data.LastLines = observe.LastLines(ctx, r, s)
 	}
 	for _, m := range own.GetMounts() {

@@ -96,7 +96,7 @@ func loadList(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var rows []row
 	for _, c := range slices.Concat(found...) {
 		if c.GetStandalone() != nil {
-			rows = append(rows, rowOf(s, c))
+			rows = append(rows, rowOf(s, c, r.Findings()))
 		}
 	}
 	slices.SortFunc(rows, func(a, b row) int {
@@ -120,12 +120,12 @@ func containersOn(ctx context.Context, r *ui.Request, n *clusterpb.Node) ([]*con
 	return all, err
 }
 
-func rowOf(s *ui.Subject, c *containerspb.Container) row {
+func rowOf(s *ui.Subject, c *containerspb.Container, findings ui.Findings) row {
 	own := c.GetStandalone()
 	main := pod.Main(own.GetSpec().GetTask())
 	return row{
 		ID: own.GetId(), Container: ui.Link{Text: own.GetName(), Path: pathOf(c)}, Node: s.NodeLink(c.GetTask().GetNodeId()),
-		Status: status(c), Image: human.Image(main.GetImage(), false), Ports: ports(own),
+		Status: status(c, findings), Image: human.Image(main.GetImage(), false), Ports: ports(own),
 		Created: own.GetCreatedAt(), Changed: since(own), labels: human.Pairs(main.GetLabels()),
 	}
 }

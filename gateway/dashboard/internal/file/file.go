@@ -92,7 +92,7 @@ func (k kind) loadUsers(ctx context.Context, r *ui.Request, s *ui.Subject) (any,
 	for _, u := range v.GetUsers() {
 		revision := ui.Status{Text: fmt.Sprintf("%d, current", u.GetRevision()), Tone: ui.Good}
 		if isOutdated(v, u) {
-			revision = ui.Status{Text: fmt.Sprintf("%d, old", u.GetRevision()), Tone: ui.Warn}
+			revision = ui.Status{Text: fmt.Sprintf("%d, old", u.GetRevision()), Tone: ui.Muted}
 		}
 		users, used[u.GetRevision()] = append(users, userRow{ui.ServiceLink(u.GetName()), revision, u.GetTasks()}), true
 	}

@@ -96,7 +96,7 @@ func isOutdated(v *controlpb.FileView, u *controlpb.FileUser) bool {
 func status(v *controlpb.FileView, routes ui.Links) ui.Status {
 	switch {
 	case slices.ContainsFunc(v.GetUsers(), func(u *controlpb.FileUser) bool { return isOutdated(v, u) }):
-		return ui.Status{Text: "old revision in use", Tone: ui.Warn}
+		return ui.Status{Text: "old revision in use", Tone: ui.Muted}
 	case len(v.GetUsers())+len(routes) > 0:
 		return ui.Status{Text: "in use", Tone: ui.Good}
 	}

@@ -85,7 +85,7 @@ func loadDetails(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error)
 	}
 	var rows []copyRow
 	for _, n := range i.nodes {
-		rows = append(rows, copyRow{s.NodeLink(n.GetId()), node.StatusOf(s.Nodes[n.GetId()]), i.loaded[n.GetId()]})
+		rows = append(rows, copyRow{s.NodeLink(n.GetId()), node.StatusOf(s.Nodes[n.GetId()], r.Findings()), i.loaded[n.GetId()]})
 	}
 	return copies{i, ui.Paginate(r, rows)}, nil
 }

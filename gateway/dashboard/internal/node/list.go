@@ -16,7 +16,7 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// List lists the nodes with their warnings, resources and tasks.
+// List lists the nodes with their findings, resources and tasks.
 var List = ui.Content{Template: Templates.Named("nodes"), Load: loadNodes, Refresh: ui.RefreshSlow}
 
 const (
@@ -39,43 +39,39 @@ type Row struct {
 	More  int
 	Named bool
 
-	View       *controlpb.NodeView
-	conditions []condition
+	View   *controlpb.NodeView
+	Health ui.Health
 	// active holds the node's tasks that have not ended.
 	active []*clusterpb.Task
 }
 
+// IsHealthy reports whether a node is connected and has no finding.
+func (n Row) IsHealthy() bool { return n.Health.Tone() == ui.Good && n.Status.Tone >= ui.Good }
+
 // Texts returns the texts that a search matches.
 func (n Row) Texts() []string {
 	texts := append(human.Pairs(n.View.GetNode().GetSpec().GetLabels()), n.Link.Text, n.Role, n.Address, n.Status.Text)
-	for _, c := range n.conditions {
-		texts = append(texts, c.Text)
-	}
-	return texts
+	return append(texts, n.Health.Texts()...)
 }
 
-// StatusOf returns the status of a node.
-func StatusOf(v *controlpb.NodeView) ui.Status {
-	words := docker.NodeOf(v)
-	switch n := v.GetNode(); {
-	case lifecycle.Down(n):
-		return ui.Status{Text: string(words.Status.State), Tone: ui.Bad}
+// StatusOf returns the most severe finding of a node, after its state unless the node is ready and active.
+func StatusOf(v *controlpb.NodeView, findings ui.Findings) ui.Status {
+	n, words := v.GetNode(), docker.NodeOf(v)
+	health := findings.OfNode(n.GetId())
+	switch {
 	case !lifecycle.Well(n):
-		return ui.Status{Text: string(words.Status.State), Tone: ui.Warn}
+		return health.Annotate(ui.Status{Text: string(words.Status.State), Tone: ui.Muted})
 	case !lifecycle.Active(n):
-		return ui.Status{Text: string(words.Spec.Availability), Tone: ui.Idle}
+		return health.Annotate(ui.Status{Text: string(words.Spec.Availability), Tone: ui.Idle})
 	}
-	return ui.Status{Text: string(words.Status.State), Tone: ui.Good}
+	return health.Rate(ui.Status{Text: string(words.Status.State), Tone: ui.Good})
 }
 
-func rowOf(s *ui.Subject, v *controlpb.NodeView) Row {
+func rowOf(s *ui.Subject, v *controlpb.NodeView, findings ui.Findings) Row {
 	n := v.GetNode()
 	row := Row{
 		Link: s.NodeLink(n.GetId()), Role: string(docker.Role(n.GetRole())), Address: n.GetDescription().GetDataAddr(),
-		Status: StatusOf(v), Resources: capacityOf(n.GetDescription().GetResources()), View: v, conditions: conditionsOf(v),
-	}
-	if len(row.conditions) > 0 && !row.Status.Troubled() {
-		row.Status = ui.Status{Text: row.Status.Text + ", with warnings", Tone: ui.Warn}
+		Status: StatusOf(v, findings), Resources: capacityOf(n.GetDescription().GetResources()), View: v, Health: findings.OfNode(n.GetId()),
 	}
 	if v.GetLeader() {
 		row.Role += ", leader"
@@ -86,9 +82,9 @@ func rowOf(s *ui.Subject, v *controlpb.NodeView) Row {
 }
 
 // Rows returns all nodes without their tasks and usage. Nodes that need attention come first.
-func Rows(s *ui.Subject) (rows []Row) {
+func Rows(r *ui.Request, s *ui.Subject) (rows []Row) {
 	for _, v := range s.Nodes {
-		rows = append(rows, rowOf(s, v))
+		rows = append(rows, rowOf(s, v, r.Findings()))
 	}
 	slices.SortFunc(rows, func(a, b Row) int {
 		return cmp.Or(cmp.Compare(a.Status.Tone, b.Status.Tone), ui.CompareNames(a.Link.Text, b.Link.Text), cmp.Compare(a.Link.Path, b.Link.Path))
@@ -102,12 +98,12 @@ func AddChips(ctx context.Context, r *ui.Request, rows []Row) {
 	for _, row := range rows {
 		tasks = append(tasks, row.active...)
 	}
-	crashes := service.LoadCrashes(ctx, r, tasks)
+	statuses := service.LoadTaskStatuses(ctx, r, tasks)
 	for i, row := range rows {
 		slices.SortFunc(row.active, human.CompareTasks)
 		var all []service.TaskRow
 		for _, t := range row.active {
-			all = append(all, service.TaskRow{ID: t.GetId(), Name: pod.ShortName(t), Status: crashes.TaskStatus(t, row.View.GetNode())})
+			all = append(all, service.TaskRow{ID: t.GetId(), Name: pod.ShortName(t), Status: statuses.Of(t, row.View.GetNode())})
 		}
 		slices.SortStableFunc(all, func(a, b service.TaskRow) int { return cmp.Compare(a.Status.Tone, b.Status.Tone) })
 		rows[i].Diagnosable = r.Allows("GET", row.Link.Path+"/why")
@@ -130,14 +126,15 @@ func (n *Row) setTasks(tasks []*clusterpb.Task) {
 
 type nodeList struct {
 	ui.List[Row]
-	Warnings Warnings
-	Scoped   bool
+	Health ui.Health
+	Scoped bool
 }
 
 func loadNodes(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	all := Rows(s)
-	data := nodeList{Warnings: WarningsOf(all), Scoped: isScoped(r)}
-	data.List = ui.Search(r, all)
+	data := nodeList{List: ui.Search(r, Rows(r, s)), Scoped: isScoped(r)}
+	data.Health = r.Findings().All().Where(func(f *clusterpb.Finding) bool {
+		return f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE
+	})
 	if len(data.Rows) == 0 {
 		return data, nil // an empty filter would select all tasks
 	}

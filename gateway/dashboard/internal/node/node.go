@@ -14,31 +14,32 @@ import (
 	whypb "github.com/muster/muster/proto/why/v1"
 )
 
-// Summary shows the warnings, resources and tasks of a node.
+// Summary shows the findings, resources, disks and tasks of a node.
 var Summary = ui.Content{Template: Templates.Named("node"), Load: loadSummary, Refresh: ui.RefreshSlow}
 
 type summary struct {
-	Warnings Warnings
-	Total    Total
-	Tasks    *ui.Page
+	Total Total
+	Disks []disk
+	Tasks *ui.Page
 }
 
 func loadSummary(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	rows := Rows(s)
+	rows := Rows(r, s)
 	rows[0].setTasks(s.Tasks)
+	var disks []disk
+	var measuring ui.Group
+	measuring.Go(func() { disks = loadDisks(ctx, r, rows[0].View.GetNode().GetId()) })
 	addUsage(ctx, r, rows)
+	measuring.Wait()
 	tasks, err := service.Tasks.Load(ctx, r, s)
-	return summary{
-		Warnings: Warnings{Rows: groupConditions(rows)}, Total: TotalOf(r, rows),
-		Tasks: &ui.Page{Request: r, Content: service.Tasks, Subject: s, Data: tasks},
-	}, err
+	return summary{Total: TotalOf(r, rows), Disks: disks, Tasks: &ui.Page{Request: r, Content: service.Tasks, Subject: s, Data: tasks}}, err
 }
 
 // Find finds a node.
 func Find(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 	s := &ui.Subject{
 		Section: "Nodes", Title: r.Name, Path: "/nodes/" + url.PathEscape(r.Name), Kind: whypb.Kind_KIND_NODE,
-		Tabs: []string{"Tasks", "Stats", "Events", "Why"},
+		Tabs: []string{"Tasks", "Stats", "Timeline", "Events", "Why"},
 	}
 	found, err := r.Nodes().GetNode(ctx, &controlpb.GetNodeRequest{Node: r.Name})
 	if err != nil {
@@ -46,8 +47,8 @@ func Find(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 	}
 	n := found.GetNode().GetNode()
 	s.Nodes, s.EventFilters = map[string]*controlpb.NodeView{n.GetId(): found.GetNode()}, []string{"node=" + n.GetId()}
-	row, availability := rowOf(s, found.GetNode()), string(docker.NodeOf(found.GetNode()).Spec.Availability)
-	s.Title, s.Status = row.Link.Text, row.Status
+	row, availability := rowOf(s, found.GetNode(), r.Findings()), string(docker.NodeOf(found.GetNode()).Spec.Availability)
+	s.Title, s.Status, s.Health = row.Link.Text, row.Status, row.Health
 	d := n.GetDescription()
 	s.Facts = []ui.Fact{
 		ui.Plain("Role", row.Role), ui.Plain("Availability", availability), ui.Plain("Address", row.Address),

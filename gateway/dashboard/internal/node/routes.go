@@ -21,6 +21,7 @@ func Routes() []ui.Route {
 		ui.Show("GET /nodes", "read node", ui.Section("Nodes"), List),
 		ui.Show("GET /nodes/{name}", "read node", Find, Summary),
 		ui.Show("GET /nodes/{name}/stats", access.ReadService, Find, observe.Stats),
+		ui.Show("GET /nodes/{name}/timeline", "read event", Find, observe.Timeline),
 		ui.Show("GET /nodes/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /nodes/{name}/why", access.ReadSystem, Find, observe.Why),
 		ui.Do("POST /nodes/{name}/availability", access.UpdateNode, setAvailability).ForOperators(),

@@ -9,14 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	logspb "github.com/muster/muster/proto/logs/v1"
-	statspb "github.com/muster/muster/proto/stats/v1"
 )
 
 func TestPrintableLine(t *testing.T) {
@@ -28,53 +25,6 @@ func TestPrintableLine(t *testing.T) {
 		if got, _ := printableLine([]byte(line), nil); got != want {
 			t.Errorf("%q: %q, want %q", line, got, want)
 		}
-	}
-}
-
-// TestChartsSumTaskUsage uses two tasks on nodes with different clocks, and one exited task.
-func TestChartsSumTaskUsage(t *testing.T) {
-	halfACore := func(from, to int64, ended bool) *statspb.TaskStats {
-		return &statspb.TaskStats{Ended: ended, Samples: []*statspb.Sample{
-			{At: &timestamppb.Timestamp{Seconds: from}},
-			{At: &timestamppb.Timestamp{Seconds: to}, CpuNanos: uint64(to-from) * 5e8},
-		}}
-	}
-	tasks := []*statspb.TaskStats{halfACore(58, 60, false), halfACore(999, 1000, false), halfACore(9, 10, true), {}}
-	tasks = append(tasks, &statspb.TaskStats{Samples: []*statspb.Sample{{MemoryBytes: 1 << 20}}})
-	all := charts(totals(tasks, time.Minute, time.Unix(60, 0)))
-	cpu, memory := all[0], all[1]
-	if memory.Lines[0].Now != "1MiB" {
-		t.Errorf("a task with one sample was not counted: %+v", memory)
-	}
-	if l := cpu.Lines[0]; cpu.Top != "100.0%" || l.Now != "100.0%" || l.Path != "M10 50.0h0M59 50.0h0L60 0.0" {
-		t.Errorf("the chart is %+v", cpu)
-	}
-}
-
-func TestChartsShowAxesAndLimits(t *testing.T) {
-	task := func(from, memoryLimit int64) *statspb.TaskStats {
-		return &statspb.TaskStats{LimitMemoryBytes: memoryLimit, Samples: []*statspb.Sample{
-			{At: &timestamppb.Timestamp{Seconds: from}}, {At: &timestamppb.Timestamp{Seconds: 300}, MemoryBytes: 8 << 20},
-		}}
-	}
-	all := charts(totals([]*statspb.TaskStats{task(290, 16<<20), task(295, 16<<20)}, 5*time.Minute, time.Unix(300, 0)))
-	memory := all[1]
-	if got := fmt.Sprint(memory.Levels, memory.Times); got != "[32MiB 24MiB 16MiB 8MiB 0B] [00:00 00:01 00:02 00:03 00:04 00:05]" {
-		t.Errorf("the axes are %s", got)
-	}
-	if memory.Limit.Path != "M59 50.0h0L60 0.0" || !strings.HasSuffix(memory.Summary, "Peak 16MiB used at 00:05, now 16MiB. The limit is 32MiB.") {
-		t.Errorf("the limit is %+v, and the summary is %q", memory.Limit, memory.Summary)
-	}
-	if l := charts(totals([]*statspb.TaskStats{task(0, 16<<20), task(0, 0)}, 5*time.Minute, time.Unix(300, 0)))[1].Limit; l.Path != "" || l.Now != "" {
-		t.Errorf("a task without a limit leaves the total limited: %+v", l)
-	}
-}
-
-func TestRateAxesHaveRoundLabels(t *testing.T) {
-	var u usageTotals
-	u.measured[0], u.sent[0] = true, 8e6
-	if got := fmt.Sprint(charts(&u)[2].Levels); got != "[10MB/s 7.5MB/s 5MB/s 2.5MB/s 0B/s]" {
-		t.Errorf("the axis is %s", got)
 	}
 }
 

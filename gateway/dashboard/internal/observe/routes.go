@@ -1,4 +1,4 @@
-// Package observe provides the tabs that work on any subject: logs, stats, events and diagnoses.
+// Package observe provides the tabs that work on any subject: logs, stats, timelines, events and diagnoses.
 package observe
 
 import (
@@ -16,6 +16,7 @@ var Templates = ui.NewTemplates(sources)
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
+		ui.Show("GET /timeline", "read event", ui.SectionWithoutNodes("Timeline"), Timeline),
 		ui.Show("GET /events", "read event", ui.Section("Events"), Events),
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/internal/route/routestats"
 	routestatspb "github.com/muster/muster/proto/routestats/v1"
 	"github.com/muster/muster/proto/spec"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // trafficWait is how long the first paint waits for the requests of routes. They need a connection to every node.
@@ -26,11 +27,15 @@ type RouteTraffic struct {
 // RouteRow is the traffic of one route.
 type RouteRow struct {
 	routestats.Summary
-	Name    string
-	Failing bool
+	Route ui.Link
+	// Tone is that of the finding about the route's failed requests, and otherwise Good or Muted.
+	Tone ui.Tone
 
 	serviceIDs []string
 }
+
+// IsFailing reports whether the route's errors have a finding that is not silenced.
+func (r RouteRow) IsFailing() bool { return r.Route.Text != "" && r.Tone <= ui.Warn }
 
 // LoadRouteTraffic returns the requests of all routes in a window. If a node is too slow for the first paint, the table
 // stays empty until the first live update.
@@ -47,7 +52,11 @@ func LoadRouteTraffic(ctx context.Context, r *ui.Request, window time.Duration) 
 		t.Warnings = []string{"the requests of routes are omitted: " + ui.Message(err)}
 	}
 	for _, s := range resp.GetRoutes() {
-		t.Rows = append(t.Rows, RouteRow{routestats.Summarize(s.GetCounts()), spec.RouteName(s.GetRoute().GetRoute()), s.GetFailing(), s.GetServiceIds()})
+		route := s.GetRoute().GetRoute()
+		t.Rows = append(t.Rows, RouteRow{
+			Summary: routestats.Summarize(s.GetCounts()), Route: ui.LinkTo("routes", spec.RouteName(route)),
+			Tone: r.Findings().OfRoute(route).Only(whypb.Cause_CAUSE_ROUTE_FAILING).Tone(), serviceIDs: s.GetServiceIds(),
+		})
 	}
 	return t
 }

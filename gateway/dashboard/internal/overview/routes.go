@@ -21,6 +21,6 @@ var Templates = ui.NewTemplates(sources, admin.Templates, service.Templates, sta
 // Routes returns the pages and actions of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
-		ui.Show("GET /{$}", "read node", ui.Section("Overview"), NewPage()),
+		ui.Show("GET /{$}", "read node", ui.Section("Overview"), Page),
 	}
 }

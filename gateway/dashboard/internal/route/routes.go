@@ -1,4 +1,4 @@
-// Package route provides the page of HTTP routes and their certificates.
+// Package route provides the pages of HTTP routes and their certificates.
 package route
 
 import (
@@ -8,6 +8,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/gateway/dashboard/internal/observe"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -16,12 +17,13 @@ import (
 //go:embed templates
 var sources embed.FS
 
-var templates = ui.NewTemplates(sources)
+var templates = ui.NewTemplates(sources, observe.Templates)
 
 // Routes returns the pages of this package.
 func Routes() []ui.Route {
 	return []ui.Route{
 		ui.Show("GET /routes", access.ReadService, ui.Topic("Routes", "Routes", "type=service"), list),
+		ui.Show("GET /routes/{name}", access.ReadService, find, details),
 		ui.Serve("GET /routes/ca.pem", "read cluster", downloadCA),
 	}
 }

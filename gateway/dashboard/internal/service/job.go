@@ -58,7 +58,7 @@ func loadJobs(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := RowsOf(ctx, r, slices.DeleteFunc(all, func(v *controlpb.ServiceView) bool { return !spec.IsJob(v.GetService().GetSpec()) }))
+	rows, err := rowsOf(ctx, r, slices.DeleteFunc(all, func(v *controlpb.ServiceView) bool { return !spec.IsJob(v.GetService().GetSpec()) }))
 	var jobs []jobRow
 	for _, row := range rows {
 		svc := row.View.GetService()
@@ -83,7 +83,7 @@ func nextRun(svc *clusterpb.Service) string {
 }
 
 func runRowOf(run *clusterpb.JobRun) runRow {
-	row := runRow{JobRun: run, Status: runStatus(run), Cause: docker.RunTrigger(run), Command: printable(strings.Join(run.GetArgs(), " "))}
+	row := runRow{JobRun: run, Status: runOutcome(run), Cause: docker.RunTrigger(run), Command: printable(strings.Join(run.GetArgs(), " "))}
 	if run.GetStartedAt() != nil {
 		end := time.Now()
 		if run.GetEndedAt() != nil {
@@ -113,7 +113,7 @@ func loadRuns(_ context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 			row.Command = ui.Hidden
 		}
 		for _, t := range ui.First(maxNamed, tasks) {
-			task := taskRowOf(s, nil, t)
+			task := taskRowOf(s, TaskStatuses{}, t)
 			row.Logs = append(row.Logs, ui.Link{Text: task.Name + " (" + task.Status.Text + ")", Path: "/tasks/" + task.ID + "/logs"})
 			if run.GetState() != job.Completed {
 				row.Error = cmp.Or(row.Error, job.TimeoutMessage(run), task.Error)

@@ -13,13 +13,15 @@ import (
 )
 
 func TestServiceBetweenCleanRunsIsNotDown(t *testing.T) {
-	for attempt, want := range []ui.Tone{ui.Idle, ui.Bad} {
+	for attempt, want := range []bool{true, false} {
 		next := &clusterpb.Task{
 			Predecessor: "earlier", Attempt: uint32(attempt), Restarted: 1, Desired: lifecycle.Ready,
 			StartAfter: timestamppb.New(time.Now().Add(time.Hour)), Status: &clusterpb.TaskStatus{State: lifecycle.Ready},
 		}
-		if got := RowOf(&controlpb.ServiceView{Service: replicatedService(), Desired: 1}, next).Status; got.Tone != want {
-			t.Errorf("after %d failures: got %v", attempt, got)
+		none := ui.IndexFindings(nil, true, nil, nil)
+		row := RowOf(&controlpb.ServiceView{Service: replicatedService(), Desired: 1}, none, next)
+		if task := newTaskStatuses(none, nil).Of(next, nil); row.IsHealthy() != want || (task == awaitingNextRun) != want {
+			t.Errorf("after %d failures: the service is %v, and its task %v", attempt, row.Status, task)
 		}
 	}
 }

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -66,7 +65,7 @@ func facts(row Row, volumes mountedVolumes) []ui.Fact {
 		links["Network"] = append(links["Network"], ui.LinkTo("networks", a.GetNetwork()))
 	}
 	for _, route := range svc.GetSpec().GetRoutes() {
-		links["Route"] = append(links["Route"], ui.Link{Text: spec.RouteName(route), Path: "/routes?q=" + url.QueryEscape(route.GetHost())})
+		links["Route"] = append(links["Route"], ui.LinkTo("routes", spec.RouteName(route)))
 	}
 	for _, name := range volumes.names {
 		links["Volume"] = append(links["Volume"], ui.Link{Text: volumes.describe(name), Path: ui.LinkTo("volumes", name).Path})

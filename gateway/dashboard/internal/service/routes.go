@@ -27,6 +27,7 @@ func Routes() []ui.Route {
 		ui.Show("GET /services/{name}/logs", "logs service", Find, observe.Logs),
 		ui.Serve("GET /services/{name}/logs/download", "logs service", observe.DownloadLogs(Find)),
 		ui.Show("GET /services/{name}/stats", access.ReadService, Find, observe.Stats),
+		ui.Show("GET /services/{name}/timeline", "read event", Find, observe.Timeline),
 		ui.Show("GET /services/{name}/events", "read event", Find, observe.Events),
 		ui.Show("GET /services/{name}/why", access.ReadService, Find, observe.Why),
 		ui.Show("GET /services/{name}/spec", access.ReadService, Find, Spec),

@@ -26,7 +26,7 @@ import (
 func Find(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 	s := &ui.Subject{
 		Section: "Services", Title: r.Name, Path: "/services/" + url.PathEscape(r.Name), Kind: whypb.Kind_KIND_SERVICE,
-		Tabs: []string{"Slots", "Tasks", "Logs", "Stats", "Events", "Why", "Spec", "Update", "History"},
+		Tabs: []string{"Slots", "Tasks", "Logs", "Stats", "Events", "Why", "Spec", "Update", "History", "Timeline"},
 	}
 	// Call GetService first: unlike the snapshot below, GetService returns the service's history and waits for a
 	// leader.
@@ -46,17 +46,18 @@ func Find(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 	if spec.IsJob(svc.GetSpec()) {
 		s.Section, s.Tabs = "Jobs", append([]string{"Slots", "Runs"}, s.Tabs[1:]...)
 	}
-	row, volumes := subjectRow(s), volumesOf(ctx, r, s)
-	s.Title, s.Status, s.Facts, s.Actions = row.Name, row.Status, facts(row, volumes), serviceActions(row, volumes)
+	row, volumes := subjectRow(r, s), volumesOf(ctx, r, s)
+	s.Title, s.Status, s.Health, s.VolumeNames = row.Name, row.Status, row.Health, volumes.names
+	s.Facts, s.Actions = facts(row, volumes), serviceActions(row, volumes)
 	s.Actions = append(s.Actions, imageUpdateActions(svc)...)
 	return s, s.LoadNodes(ctx, r)
 }
 
 // subjectRow returns the row of the service that Find has found.
-func subjectRow(s *ui.Subject) Row {
+func subjectRow(r *ui.Request, s *ui.Subject) Row {
 	return RowOf(&controlpb.ServiceView{
 		Service: s.Service, Desired: s.Desired, Running: uint32(s.Report.Running + s.Report.Before), Completed: uint32(s.Report.Completed),
-	}, s.Tasks...)
+	}, r.Findings(), s.Tasks...)
 }
 
 // kubectl returns the kubectl command that applies a verb to a service's owner. It returns "" if no Kubernetes object

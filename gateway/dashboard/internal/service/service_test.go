@@ -10,10 +10,13 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/task/servicetest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/stack"
 )
@@ -30,7 +33,7 @@ func restartedSlot(restarts uint32, uptime time.Duration, lifetimes ...time.Dura
 	end := time.Now()
 	for i, lifetime := range slices.Backward(append(lifetimes, uptime)) {
 		t := &clusterpb.Task{
-			Id: fmt.Sprint(i), Predecessor: fmt.Sprint(i - 1), Slot: 1, Attempt: min(restarts, 1), Restarted: restarts, Desired: lifecycle.Running,
+			Id: fmt.Sprint(i), Predecessor: fmt.Sprint(i - 1), NodeId: "n", Slot: 1, Attempt: min(restarts, 1), Restarted: restarts, Desired: lifecycle.Running,
 			RunningAt: timestamppb.New(end.Add(-lifetime)), Status: &clusterpb.TaskStatus{State: lifecycle.Running},
 		}
 		if i < len(lifetimes) {
@@ -41,9 +44,17 @@ func restartedSlot(restarts uint32, uptime time.Duration, lifetimes ...time.Dura
 	return tasks
 }
 
-func TestStatusOfAServiceWithOneRestartedReplica(t *testing.T) {
+func TestStatusOfARestartedTask(t *testing.T) {
 	const s, m = time.Second, time.Minute
 	running := ui.Status{Text: "running", Tone: ui.Good}
+	statusOf := func(tasks []*clusterpb.Task, findings ...*clusterpb.Finding) ui.Status {
+		return newTaskStatuses(ui.IndexFindings(findings, true, nil, nil), tasks).Of(tasks[0], nil)
+	}
+	crashLoop := &clusterpb.Finding{Code: "crash-loop", Severity: finding.SeverityError, Subject: &clusterpb.FindingSubject{Kind: clusterpb.FindingSubject_KIND_SERVICE}}
+	inPlace := func(status *clusterpb.TaskStatus) []*clusterpb.Task {
+		return []*clusterpb.Task{{NodeId: "n", Desired: lifecycle.Running, Status: status, CrashStreak: pod.Restarts(status)}}
+	}
+	denied := &clusterpb.TaskStatus{State: lifecycle.Preparing, Err: "denied", Failure: clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED}
 	pulling, pulled := restartedSlot(2, 0, 0, 0), restartedSlot(2, s, 0, 0)
 	for _, t := range []*clusterpb.Task{pulling[1], pulled[1]} {
 		t.Status.State, t.Status.Failure = lifecycle.Rejected, clusterpb.TaskStatus_FAILURE_REGISTRY_DENIED
@@ -61,9 +72,14 @@ func TestStatusOfAServiceWithOneRestartedReplica(t *testing.T) {
 		"pull failed":          {pulling, ui.Status{Text: "image pull failed, retrying", Tone: ui.Bad}},
 		"pulled at last":       {pulled, running},
 		"isolated daily exits": {restartedSlot(2, m, 1440*m, 1440*m), running},
+		"crashes in place":     {inPlace(servicetest.Restarted(4)), ui.Status{Text: "crashing, 4 in a row", Tone: ui.Bad}},
+		"pulls in place":       {inPlace(denied), ui.Status{Text: "image pull failed, retrying", Tone: ui.Bad}},
 	} {
-		if got := RowOf(&controlpb.ServiceView{Service: replicatedService(), Running: 2, Desired: 2}, tt.tasks...).Status; got != tt.want {
+		if got := statusOf(tt.tasks, crashLoop); got != tt.want {
 			t.Errorf("%s: status = %v, want %v", name, got, tt.want)
+		}
+		if got := statusOf(tt.tasks); got.Troubled() || got.Text != tt.want.Text {
+			t.Errorf("%s: status without a finding = %v", name, got)
 		}
 	}
 }
@@ -73,7 +89,7 @@ func TestServiceOfAKubernetesObjectOffersOnlyPermittedActions(t *testing.T) {
 	svc.SpecVersion, svc.History = 2, []*clusterpb.SpecRecord{{Number: 1, SpecVersion: 1, Spec: replicatedService().GetSpec()}}
 	for _, want := range []string{"Roll back, Scale, Restart, Remove", "Scale, Restart"} {
 		var labels []string
-		for _, a := range serviceActions(RowOf(&controlpb.ServiceView{Service: svc}), mountedVolumes{}) {
+		for _, a := range serviceActions(RowOf(&controlpb.ServiceView{Service: svc}, ui.Findings{}), mountedVolumes{}) {
 			labels = append(labels, a.Label)
 		}
 		if got := strings.Join(labels, ", "); got != want {
@@ -82,7 +98,7 @@ func TestServiceOfAKubernetesObjectOffersOnlyPermittedActions(t *testing.T) {
 		svc.Spec.Labels = map[string]string{kubename.OwnerLabel: "deployments/web", stack.Label: "shop"}
 	}
 	hint := ui.Plain("Managed by Kubernetes", "kubectl -n shop edit deployments/web")
-	if got := facts(RowOf(&controlpb.ServiceView{Service: svc}), mountedVolumes{}); !slices.Contains(got, hint) {
+	if got := facts(RowOf(&controlpb.ServiceView{Service: svc}, ui.Findings{}), mountedVolumes{}); !slices.Contains(got, hint) {
 		t.Errorf("facts = %v, want %v", got, hint)
 	}
 }
@@ -103,28 +119,6 @@ func TestNextStep(t *testing.T) {
 		svc.Update.Slots, svc.Update.Progress = 2, []*clusterpb.SlotUpdate{tt.slot}
 		if got := nextStep(svc, nil, now); got != want {
 			t.Errorf("next step = %q, want %q", got, want)
-		}
-	}
-}
-
-func TestPendingTaskIsStartingOnlyWhileItAwaitsADependency(t *testing.T) {
-	svc, now := replicatedService(), time.Now()
-	svc.Spec.DependsOn = []*clusterpb.Dependency{{Service: "cache"}, {Service: "db", Condition: clusterpb.Dependency_CONDITION_HEALTHY}}
-	for reason, want := range map[string]bool{
-		"waiting for cache to be started":                               true,
-		"waiting for db to be healthy":                                  true,
-		"waiting for db to be healthy: it is paused":                    false,
-		"waiting for tasks to stop on node w1":                          false,
-		"waiting for the tasks of a removed service on node w1 to stop": false,
-		"waiting for the tasks of the previous spec to stop":            false,
-		"waiting for the previous task of slot 1 to stop":               false,
-	} {
-		task := &clusterpb.Task{
-			Desired: lifecycle.Running, CreatedAt: timestamppb.New(now),
-			Status: &clusterpb.TaskStatus{State: lifecycle.Pending, Err: reason},
-		}
-		if got := isStarting(svc, task, now); got != want {
-			t.Errorf("%q: starting = %t, want %t", reason, got, want)
 		}
 	}
 }

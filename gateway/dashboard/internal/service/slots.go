@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/muster/muster/client/converge"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -35,9 +34,9 @@ type slotRow struct {
 func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	data := slots{
 		Report: s.Report, Settled: !s.Status.Troubled() && s.Report.Running == s.Report.Desired, Serving: s.Report.Running + s.Report.Before,
-		Problems: Problems(ctx, r, []Row{subjectRow(s)}), Rollout: summarizeRollout(ctx, r, s),
+		Problems: Problems(ctx, r, []Row{subjectRow(r, s)}), Rollout: summarizeRollout(ctx, r, s),
 	}
-	crashes := findCrashes(s.Tasks, time.Now())
+	statuses := newTaskStatuses(r.Findings(), s.Tasks)
 	var rows []slotRow
 	filling := make(map[string]*clusterpb.Task)
 	for _, slot := range data.Report.Slots {
@@ -49,13 +48,13 @@ func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 		if _, ok := filling[t.GetId()]; ok {
 			filling[t.GetId()] = t
 		} else if !lifecycle.Ended(t.GetStatus().GetState()) {
-			others[t.GetSlot()] = append(others[t.GetSlot()], taskRowOf(s, crashes, t))
+			others[t.GetSlot()] = append(others[t.GetSlot()], taskRowOf(s, statuses, t))
 		}
 	}
-	data.List = ui.Paginate(r, crashingFirst(rows, crashes))
+	data.List = ui.Paginate(r, crashingFirst(rows, statuses))
 	for i, row := range data.Rows {
 		if t := filling[row.TaskID]; t != nil {
-			data.Rows[i].Task, data.Rows[i].Others = new(taskRowOf(s, crashes, t)), others[t.GetSlot()]
+			data.Rows[i].Task, data.Rows[i].Others = new(taskRowOf(s, statuses, t)), others[t.GetSlot()]
 			delete(others, t.GetSlot()) // do not list these tasks again in the slot's canary row
 		}
 	}
@@ -63,7 +62,11 @@ func loadSlots(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 }
 
 // crashingFirst moves the crashing slots to the front, so that they are on the first page of a large service.
-func crashingFirst(rows []slotRow, crashes Crashes) []slotRow {
-	slices.SortStableFunc(rows, func(a, b slotRow) int { return min(crashes[b.TaskID].Count, 1) - min(crashes[a.TaskID].Count, 1) })
+func crashingFirst(rows []slotRow, statuses TaskStatuses) []slotRow {
+	crashes := make(map[string]int)
+	for _, row := range rows {
+		crashes[row.TaskID] = min(statuses.exits(statuses.byID[row.TaskID]).Count, 1)
+	}
+	slices.SortStableFunc(rows, func(a, b slotRow) int { return crashes[b.TaskID] - crashes[a.TaskID] })
 	return rows
 }

@@ -3,70 +3,87 @@ package service
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
+	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
 
-// serviceStatus returns the status of a service whose worst crash is c, which may be the zero value.
-func (c Crash) serviceStatus(v *controlpb.ServiceView) ui.Status {
-	switch svc := v.GetService(); {
-	case c.Count == 0, svc.GetPausedToZero():
-		return StatusOf(v)
-	case rollout.IsOver(svc.GetUpdate().GetState()):
-		return c.status()
-	default:
-		return ui.Status{Text: rolloutStatus(svc).Text + "; " + c.status().Text, Tone: ui.Bad}
-	}
-}
+// awaitingNextRun is the state of a service or a task that has exited with status 0, until its restart delay has passed.
+var awaitingNextRun = ui.Status{Text: "waiting for the next run", Tone: ui.Idle}
 
-// StatusOf returns the status of a service without regard to crash loops.
-func StatusOf(v *controlpb.ServiceView) ui.Status {
+// statusOf returns the most severe finding of a service, or else its state. A rollout in progress is always named.
+func statusOf(v *controlpb.ServiceView, health ui.Health, tasks []*clusterpb.Task) ui.Status {
 	switch svc := v.GetService(); {
 	case svc.GetPausedToZero():
-		return ui.Status{Text: "paused", Tone: ui.Idle}
+		return health.Annotate(ui.Status{Text: "paused", Tone: ui.Idle})
 	case spec.IsJob(svc.GetSpec()):
-		return runStatus(job.Current(svc.GetJob()))
+		return health.Rate(jobState(job.Current(svc.GetJob())))
 	case !rollout.IsOver(svc.GetUpdate().GetState()):
-		return rolloutStatus(svc)
+		return health.Annotate(ui.Status{Text: describeRollout(svc), Tone: ui.Busy})
 	case autoscale.Asleep(svc):
-		return ui.Status{Text: "asleep", Tone: ui.Idle}
+		return health.Rate(ui.Status{Text: "asleep", Tone: ui.Idle})
 	case v.GetDesired() == 0:
-		return ui.Status{Text: "no replicas", Tone: ui.Idle}
-	case v.GetRunning() == 0:
-		return ui.Status{Text: "down", Tone: ui.Bad}
-	case v.GetRunning() < v.GetDesired():
-		return ui.Status{Text: "degraded", Tone: ui.Warn}
-	case updateFailed(svc):
-		return ui.Status{Text: "rolled back", Tone: ui.Warn}
+		return health.Rate(ui.Status{Text: "no replicas", Tone: ui.Idle})
+	case isShort(v):
+		return health.Rate(shortfallState(v, tasks, time.Now()))
 	}
-	return ui.Status{Text: "running", Tone: ui.Good}
+	return health.Rate(ui.Status{Text: "running", Tone: ui.Good})
 }
 
-// updateFailed reports whether the last change of a service is an automatic rollback.
-func updateFailed(svc *clusterpb.Service) bool {
-	return len(svc.GetHistory()) > 0 && rollout.Previous(svc) == nil
+// isShort reports whether fewer tasks run than a service desires.
+func isShort(v *controlpb.ServiceView) bool {
+	return v.GetRunning() < v.GetDesired() && !spec.IsJob(v.GetService().GetSpec())
 }
 
-// rolloutStatus returns the status of a service whose rollout is not over.
-func rolloutStatus(svc *clusterpb.Service) ui.Status {
-	u, status := svc.GetUpdate(), ui.Status{Text: "updating", Tone: ui.Busy}
+// shortfallState describes why replicas do not run.
+func shortfallState(v *controlpb.ServiceView, tasks []*clusterpb.Task, now time.Time) ui.Status {
+	var idle, completed uint32
+	isPending, seen := false, make(map[string]bool)
+	for _, t := range slices.SortedFunc(slices.Values(tasks), lifecycle.NewestFirst) {
+		switch state := t.GetStatus().GetState(); {
+		case probation.AwaitsNextRun(t, probation.Among(tasks), now):
+			idle++
+		case !seen[pod.Slot(t)] && lifecycle.GivenUp(t) && state == lifecycle.Complete:
+			completed++
+		case lifecycle.Wanted(t) && state == lifecycle.Pending:
+			isPending = true
+		}
+		seen[pod.Slot(t)] = true
+	}
+	switch missing := v.GetDesired() - v.GetRunning(); {
+	case completed >= v.GetDesired():
+		return ui.Status{Text: "completed", Tone: ui.Idle}
+	case idle > 0 && idle+completed >= missing:
+		return awaitingNextRun
+	case completed >= missing:
+		return ui.Status{Text: fmt.Sprintf("running, %d completed", completed), Tone: ui.Good}
+	case isPending:
+		return ui.Status{Text: "pending", Tone: ui.Busy}
+	}
+	return ui.Status{Text: "starting", Tone: ui.Busy}
+}
+
+// describeRollout returns the state of a rollout that is not over.
+func describeRollout(svc *clusterpb.Service) string {
+	u, text := svc.GetUpdate(), "updating"
 	switch state := u.GetState(); {
 	case rollout.IsPaused(state):
-		return ui.Status{Text: "rollout paused", Tone: ui.Bad}
+		return "rollout paused"
 	case rollout.AwaitsPromotion(state):
-		return ui.Status{Text: "canary", Tone: ui.Warn}
-	case updateFailed(svc):
-		status = ui.Status{Text: "rolling back", Tone: ui.Bad}
+		return "canary"
 	case rollout.IsRollback(state):
-		status = ui.Status{Text: "rolling back", Tone: ui.Warn}
+		text = "rolling back"
 	}
 	updated := 0
 	for _, p := range u.GetProgress() {
@@ -75,22 +92,31 @@ func rolloutStatus(svc *clusterpb.Service) ui.Status {
 		}
 	}
 	if u.GetSlots() > 0 {
-		status.Text += fmt.Sprintf(" %d/%d", updated, max(int(u.GetSlots()), len(u.GetProgress())))
+		text += fmt.Sprintf(" %d/%d", updated, max(int(u.GetSlots()), len(u.GetProgress())))
 	}
 	if failed := rollout.Failed(u); failed > 0 {
-		return ui.Status{Text: fmt.Sprintf("%s, %d failed", status.Text, failed), Tone: ui.Bad}
+		return fmt.Sprintf("%s, %d failed", text, failed)
 	}
 	if rollout.Overdue(u) != "" {
-		return ui.Status{Text: status.Text + ", stalled", Tone: ui.Bad}
+		return text + ", stalled"
 	}
-	return status
+	return text
 }
 
-// runStatus returns the status of a job's run r. If the job has not run yet, r is nil.
-func runStatus(r *clusterpb.JobRun) ui.Status {
+// jobState returns the state of a job with the latest run r, which is nil if the job has not run yet.
+func jobState(r *clusterpb.JobRun) ui.Status {
 	if r == nil {
 		return ui.Status{Text: "idle", Tone: ui.Idle}
 	}
+	state := runOutcome(r)
+	if state.Troubled() {
+		state.Tone = ui.Muted
+	}
+	return state
+}
+
+// runOutcome returns the record of a run.
+func runOutcome(r *clusterpb.JobRun) ui.Status {
 	status := ui.Status{Text: docker.RunOutcome(r), Tone: ui.Idle}
 	switch r.GetState() {
 	case job.Running:
@@ -102,34 +128,4 @@ func runStatus(r *clusterpb.JobRun) ui.Status {
 	default:
 	}
 	return status
-}
-
-// TaskStatus returns the status of a task on its node n, which is nil if the task has no node.
-func (c Crashes) TaskStatus(t *clusterpb.Task, n *clusterpb.Node) ui.Status {
-	switch state := t.GetStatus().GetState(); {
-	case lifecycle.IsFailure(state):
-		return ui.Status{Text: lifecycle.Name(state), Tone: ui.Bad}
-	case lifecycle.Ended(state):
-		return ui.Status{Text: lifecycle.Name(state), Tone: ui.Idle}
-	case lifecycle.Down(n):
-		return ui.Status{Text: "node down", Tone: ui.Bad}
-	case !lifecycle.Wanted(t) && state == lifecycle.Running:
-		return ui.Status{Text: "draining", Tone: ui.Warn}
-	case !lifecycle.Wanted(t):
-		return ui.Status{Text: "stopping", Tone: ui.Warn}
-	case c[t.GetId()].Count > 0:
-		return c[t.GetId()].status()
-	case t.GetStatus().GetHealth().GetState() == clusterpb.HealthStatus_STATE_UNHEALTHY:
-		return ui.Status{Text: "unhealthy", Tone: ui.Bad}
-	case t.GetStatus().GetPaused():
-		return ui.Status{Text: "paused", Tone: ui.Warn}
-	case lifecycle.Unready(t):
-		return ui.Status{Text: "not ready", Tone: ui.Warn}
-	case state == lifecycle.Running:
-		return ui.Status{Text: "running", Tone: ui.Good}
-	case state == lifecycle.Pending:
-		return ui.Status{Text: "pending", Tone: ui.Warn}
-	default:
-		return ui.Status{Text: lifecycle.Name(state), Tone: ui.Busy}
-	}
 }

@@ -50,10 +50,10 @@ func (t TaskRow) Texts() []string {
 	return []string{t.ID, t.Name, t.Image, t.Error, t.Node.Text, t.Status.Text}
 }
 
-func taskRowOf(s *ui.Subject, crashes Crashes, t *clusterpb.Task) TaskRow {
+func taskRowOf(s *ui.Subject, statuses TaskStatuses, t *clusterpb.Task) TaskRow {
 	row := TaskRow{
 		ID: t.GetId(), Name: pod.ShortName(t), Image: human.Image(pod.Image(t.GetSpec(), t.GetImages()), false), Error: human.TaskError(t),
-		Node: s.NodeLink(t.GetNodeId()), Status: crashes.TaskStatus(t, s.Nodes[t.GetNodeId()].GetNode()), Since: t.GetStatus().GetAppliedAt(),
+		Node: s.NodeLink(t.GetNodeId()), Status: statuses.Of(t, s.Nodes[t.GetNodeId()].GetNode()), Since: t.GetStatus().GetAppliedAt(),
 	}
 	if s.Service != nil {
 		row.Revision = revisionOf(s.Service, t)
@@ -62,21 +62,14 @@ func taskRowOf(s *ui.Subject, crashes Crashes, t *clusterpb.Task) TaskRow {
 	return row
 }
 
-// LoadCrashes returns the crashes among the tasks, which may belong to different services. If a task was restarted
-// recently, LoadCrashes fetches the task's predecessors, which may be on other nodes.
-func LoadCrashes(ctx context.Context, r *ui.Request, tasks []*clusterpb.Task) Crashes {
-	more, _ := tasksOf(ctx, r, restarted(tasks)) // fast crash loops are found even if this fails
-	return findCrashes(slices.Concat(more, tasks), time.Now())
-}
-
 func loadTasks(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	var current, ended []TaskRow
-	crashes := LoadCrashes(ctx, r, s.Tasks)
+	statuses := LoadTaskStatuses(ctx, r, s.Tasks)
 	for _, t := range slices.SortedFunc(slices.Values(s.Tasks), human.CompareTasks) {
 		if lifecycle.Ended(t.GetStatus().GetState()) {
-			ended = append(ended, taskRowOf(s, crashes, t))
+			ended = append(ended, taskRowOf(s, statuses, t))
 		} else {
-			current = append(current, taskRowOf(s, crashes, t))
+			current = append(current, taskRowOf(s, statuses, t))
 		}
 	}
 	return ui.Search(r, append(current, ended...)), nil
@@ -106,7 +99,7 @@ func FindTask(ctx context.Context, r *ui.Request) (*ui.Subject, error) {
 		return s, err
 	}
 	t := found.GetTask()
-	row := taskRowOf(s, LoadCrashes(ctx, r, []*clusterpb.Task{t}), t)
+	row := taskRowOf(s, LoadTaskStatuses(ctx, r, []*clusterpb.Task{t}), t)
 	s.Title, s.Status = row.Name, row.Status
 	s.Tasks, s.TaskIDs, s.EventFilters = []*clusterpb.Task{t}, []string{t.GetId()}, []string{"task=" + t.GetId()}
 	s.Facts = []ui.Fact{

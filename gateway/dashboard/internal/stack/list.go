@@ -21,7 +21,8 @@ var listPage = ui.Content{Template: Templates.Named("stacks"), Load: loadList, R
 // Row is a stack in the template "stack-table".
 type Row struct {
 	Name, Path string
-	// Status is the most severe status of the stack's services. Troubled names the services that need attention.
+	// Health covers the stack's services, routes and volumes. Troubled names the services that need attention.
+	Health   ui.Health
 	Status   ui.Status
 	Troubled []string
 	// Namespace is set for a Kubernetes namespace.
@@ -46,14 +47,16 @@ func (s Row) Texts() []string {
 }
 
 // rowOf returns the row of a stack. Its services must be sorted by severity.
-func rowOf(v *controlpb.StackView, services []service.Row) Row {
+func rowOf(v *controlpb.StackView, findings ui.Findings, services []service.Row) Row {
 	record := v.GetStack()
 	row := Row{
 		Name: record.GetId(), Path: pathOf(record.GetId()), Status: ui.Status{Text: "no services", Tone: ui.Idle},
 		Services: v.GetServices(), Replicas: fmt.Sprintf("%d/%d", v.GetRunning(), v.GetDesired()), Updated: record.GetUpdatedAt(),
+		Health: findings.OfStack(record.GetId()),
 	}
 	var views []*controlpb.ServiceView
 	for _, svc := range services {
+		row.Health = row.Health.With(svc.Health)
 		if views = append(views, svc.View); svc.Status.Troubled() {
 			row.Troubled = append(row.Troubled, svc.Name)
 		}
@@ -66,6 +69,9 @@ func rowOf(v *controlpb.StackView, services []service.Row) Row {
 		row.Status = services[0].Status
 	} else if record.GetRemoving() {
 		row.Status = ui.Status{Text: "removing", Tone: ui.Busy}
+	}
+	if row.Health.Tone() < row.Status.Tone { // the finding of a route or a volume
+		row.Status = row.Health.Rate(row.Status)
 	}
 	return row
 }
@@ -82,7 +88,7 @@ func Rows(ctx context.Context, r *ui.Request, services []service.Row) (rows []Ro
 	}
 	by := authors(ctx, r, observe.SearchStart(ctx, r))
 	for _, v := range all {
-		row := rowOf(v, members[v.GetStack().GetId()])
+		row := rowOf(v, r.Findings(), members[v.GetStack().GetId()])
 		row.Author = by[revisionKey{row.Name, row.Revision}]
 		rows = append(rows, row)
 	}

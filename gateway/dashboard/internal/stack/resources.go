@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
@@ -34,9 +33,6 @@ type resource struct {
 
 // Path returns the path of the object's page.
 func (o resource) Path() string {
-	if o.Kind == "route" {
-		return "/routes?q=" + url.QueryEscape(strings.TrimSuffix(strings.Fields(o.Name)[0], "/"))
-	}
 	return "/" + o.Kind + "s/" + url.PathEscape(o.Name)
 }
 

@@ -25,6 +25,7 @@ func Routes() []ui.Route {
 		ui.Show("GET /stacks/{name}/logs", "logs service", find, observe.Logs),
 		ui.Serve("GET /stacks/{name}/logs/download", "logs service", observe.DownloadLogs(find)),
 		ui.Show("GET /stacks/{name}/stats", access.ReadService, find, observe.Stats),
+		ui.Show("GET /stacks/{name}/timeline", "read event", find, observe.Timeline),
 		ui.Show("GET /stacks/{name}/events", "read event", find, observe.Events),
 		ui.Show("GET /stacks/{name}/history", access.ReadStack, findCompose, historyPage),
 		ui.Show("GET /stacks/{name}/diff", access.ReadStack, findCompose, diffPage),

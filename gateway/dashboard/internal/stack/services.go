@@ -38,7 +38,7 @@ type progress struct {
 }
 
 func loadServices(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
-	rows, record := serviceRows(s), recordOf(s.Stack)
+	rows, record := serviceRows(r, s), recordOf(s.Stack)
 	data := services{
 		Namespace: isNamespace(record, s.Stack.GetServices()), Problems: service.Problems(ctx, r, rows),
 		CanUndo: len(record.GetRevisions()) > 1, Resources: listResources(ctx, r, s),

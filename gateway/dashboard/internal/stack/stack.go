@@ -42,9 +42,9 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	for _, v := range s.Stack.GetServices() {
 		s.ServiceIDs = append(s.ServiceIDs, v.GetService().GetId())
 	}
-	row := rowOf(s.Stack.GetStack(), serviceRows(s))
-	s.Status, s.Actions = row.Status, restartAction(s)
-	s.Tabs = []string{"Services", "Resources", "Logs", "Stats", "Events"}
+	row := rowOf(s.Stack.GetStack(), r.Findings(), serviceRows(r, s))
+	s.Status, s.Health, s.Actions = row.Status, row.Health, restartAction(s)
+	s.Tabs = []string{"Services", "Resources", "Logs", "Stats", "Timeline", "Events"}
 	if !row.Namespace {
 		s.Tabs = append(s.Tabs, "History", "Edit", "Remove")
 	}
@@ -86,10 +86,10 @@ func isNamespace(record *clusterpb.Stack, services []*controlpb.ServiceView) boo
 }
 
 // serviceRows returns the stack's services, problems first.
-func serviceRows(s *ui.Subject) (rows []service.Row) {
+func serviceRows(r *ui.Request, s *ui.Subject) (rows []service.Row) {
 	tasks := tasksByService(s)
 	for _, v := range s.Stack.GetServices() {
-		rows = append(rows, service.RowOf(v, tasks[v.GetService().GetId()]...))
+		rows = append(rows, service.RowOf(v, r.Findings(), tasks[v.GetService().GetId()]...))
 	}
 	slices.SortStableFunc(rows, func(a, b service.Row) int { return cmp.Compare(a.Status.Tone, b.Status.Tone) })
 	return rows

@@ -19,7 +19,7 @@ var menu = []MenuGroup{
 	{"Workloads", []MenuItem{item("Stacks", "t"), item("Services", "s"), item("Jobs", "j"), item("Containers", "c")}},
 	{"Networking", []MenuItem{item("Routes", "r"), item("Networks", "w")}},
 	{"Data", []MenuItem{item("Volumes", "v"), item("Secrets", "x"), item("Configs", "f"), item("Images", "i")}},
-	{"Cluster", []MenuItem{item("Nodes", "n"), item("Health", "h"), item("Events", "e"), item("Backups", "b")}},
+	{"Cluster", []MenuItem{item("Nodes", "n"), item("Health", "h"), item("Timeline", "l"), item("Events", "e"), item("Backups", "b")}},
 	{"Access", []MenuItem{item("Users", "u"), item("Audit", "a"), item("Account", "m")}},
 }
 

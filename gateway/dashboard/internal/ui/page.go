@@ -19,6 +19,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/gateway/dashboard/session"
+	"github.com/muster/muster/internal/api/samples"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -75,15 +76,20 @@ type Request struct {
 
 	// Diagnoses is the cache of the server. If it is nil, only the Why tab shows a diagnosis.
 	Diagnoses *Diagnoses
+	// FindingCache is the cache of the server. It may be nil.
+	FindingCache *FindingCache
 
 	// Live is set if the request is a stream of live updates. Its loads may wait longer, because the page is already shown.
 	Live bool
 	// Usage holds the nodes' usage from earlier loads, by node ID.
 	Usage map[string]Usage
+	// History holds the samples from an earlier load.
+	History History
 	// OldestLine is the timestamp of the first log line of the previous load, if that load filled the page.
 	OldestLine *timestamppb.Timestamp
 
 	restricted restriction // of the subject
+	findings   *pageFindings
 }
 
 // Usage is the resource usage on a node. It covers only the tasks that the user may read.
@@ -92,6 +98,12 @@ type Usage struct {
 	// Known is false if the node did not respond to the request at the time At.
 	Known bool
 	At    time.Time
+}
+
+// History is the result of a query for samples at the time At.
+type History struct {
+	Samples samples.History
+	At      time.Time
 }
 
 // UntilFirstPaint limits the load time of a part of a live page. The first live update can fill that part in later.
@@ -134,6 +146,8 @@ type Content struct {
 	Leaderless bool
 	// Confidential is set if Load creates a credential that the content shows.
 	Confidential bool
+	// HasCharts adds the script that draws charts.
+	HasCharts bool
 }
 
 // Missing is the content for an unknown path.
@@ -155,6 +169,7 @@ type Page struct {
 // Load queries the cluster for a page's data. A page with an error still renders.
 func Load(ctx context.Context, r *Request, find Finder, content Content) *Page {
 	p := &Page{Request: r, Content: content}
+	r.findings = newPageFindings(ctx, r, content)
 	defer func() { p.Err = r.Explain(p.Err) }()
 	findCtx, cancel := context.WithTimeout(ctx, LeaderTimeout)
 	defer cancel()

@@ -3,17 +3,21 @@ package ui
 // Tone is the severity of a status, most severe first.
 type Tone int
 
-// The tones.
+// The tones. A current state gets Bad and Warn only from a [Health]. Muted has no color: it marks a silenced finding, an
+// unknown health, and an unusual state that has no finding.
 const (
 	Bad Tone = iota
 	Warn
 	Busy
+	Muted
 	Good
 	Idle
 )
 
 // String returns the CSS class for the tone.
-func (t Tone) String() string { return [...]string{"bad", "warn", "busy", "good", "idle"}[t] }
+func (t Tone) String() string {
+	return [...]string{"bad", "warn", "busy", "unrated", "good", "idle"}[t]
+}
 
 // Status describes a state in a word or two, so that meaning never depends on color alone.
 type Status struct {

@@ -26,6 +26,7 @@ type Subject struct {
 	Path    string
 	Tabs    []string
 	Status  Status
+	Health  Health
 	Facts   []Fact
 	Actions []Action
 	// EventFilters select the events that concern the subject.
@@ -40,6 +41,8 @@ type Subject struct {
 	Tasks []*clusterpb.Task
 	// ServiceIDs and TaskIDs select the subject's logs and stats.
 	ServiceIDs, TaskIDs []string
+	// VolumeNames are the volumes of a service.
+	VolumeNames []string
 	// ContainerID selects the logs of one container instead. ContainerNodeID is its node; empty selects the local node.
 	ContainerID, ContainerNodeID string
 
@@ -48,6 +51,7 @@ type Subject struct {
 	Desired uint32          // number of tasks that the service should run
 	Network *controlpb.GetNetworkResponse
 	Stack   *controlpb.GetStackResponse
+	Route   *controlpb.RouteView
 
 	Volume    catalog.Volume
 	File      *controlpb.GetFileResponse // a secret or config

@@ -14,8 +14,10 @@ import (
 	"github.com/muster/muster/gateway/dashboard/internal/ui"
 	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/internal/volume/separate"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 var list = ui.Content{Template: templates.Named("volumes"), Load: loadList, Refresh: ui.RefreshSlow}
@@ -43,10 +45,10 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	}
 	var rows []row
 	for _, v := range all {
-		spec := v.GetVolume().GetSpec()
+		spec, own := v.GetVolume().GetSpec(), r.Findings().OfVolume(v.Name())
 		rows = append(rows, row{
-			Volume: link(v.Name()), Status: status(v), Nodes: locations(v), Services: ui.ServiceLinks(v.GetServices()),
-			Backup: backupStatus(v), Standby: standbyStatus(v), Test: testStatus(v),
+			Volume: link(v.Name()), Status: status(v, r.Findings()), Nodes: locations(v), Services: ui.ServiceLinks(v.GetServices()),
+			Backup: backupStatus(v, own), Standby: standbyStatus(v, own), Test: testStatus(v, own),
 			Limit: limit(v), Created: v.GetVolume().GetCreatedAt(), labels: human.Pairs(spec.GetLabels()),
 		})
 	}
@@ -54,42 +56,53 @@ func loadList(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 	return ui.Search(r, rows), nil
 }
 
-// backupStatus is never good, because only the findings report whether a backup is late.
-func backupStatus(v catalog.Volume) ui.Status {
-	s := ui.Status{Text: human.VolumeBackup(v.VolumeView, time.Now()), Tone: ui.Idle}
-	switch {
-	case v.GetProtection().GetBackupSchedule() == "":
-	case v.GetBackup().GetFailures() > 0:
-		s.Tone = ui.Bad
-	case v.GetBackup().GetLastSuccess() == nil:
-		s.Tone = ui.Warn
+// healthOf returns the findings of a volume, and those that explain why its data is unavailable.
+func healthOf(v catalog.Volume, findings ui.Findings) ui.Health {
+	health := findings.OfVolume(v.Name())
+	for _, h := range v.GetHolders() {
+		if h.GetDown() && volume.HasData(h.GetVolume()) && !volume.Superseded(v.GetVolume(), h.GetNodeId()) {
+			health = health.With(findings.OfNode(h.GetNodeId()))
+		}
 	}
-	return s
+	if state(v).Tone != ui.Muted {
+		return health
+	}
+	ofData := findings.All().Only(whypb.Cause_CAUSE_VOLUME_UNAVAILABLE, whypb.Cause_CAUSE_VOLUME_ELSEWHERE, whypb.Cause_CAUSE_DATA_SPLIT)
+	return health.With(ofData.Where(func(f *clusterpb.Finding) bool { return slices.Contains(v.GetServices(), f.GetSubject().GetName()) }))
 }
 
-func testStatus(v catalog.Volume) ui.Status {
-	s := ui.Status{Text: human.VolumeBackupTest(v.VolumeView, time.Now()), Tone: ui.Idle}
-	switch t := v.GetBackupTest(); {
-	case t.GetFailed() != nil:
-		s.Tone = ui.Bad
-	case !v.GetProtection().GetBackupTest():
-	case t.GetBlocked() != nil, t.GetPassed() == nil:
-		s.Tone = ui.Warn
-	default:
-		s.Tone = ui.Good
-	}
-	return s
+func status(v catalog.Volume, findings ui.Findings) ui.Status {
+	return healthOf(v, findings).Annotate(state(v))
 }
 
-func standbyStatus(v catalog.Volume) ui.Status {
-	s := ui.Status{Text: human.VolumeStandby(v.VolumeView, time.Now()), Tone: ui.Good}
-	switch {
-	case v.GetStandby().GetStale(), v.GetStandby().GetObstacle() != "":
-		s.Tone = ui.Bad
-	case v.GetStandby().GetRound() == nil:
-		s.Tone = ui.Warn
+func backupStatus(v catalog.Volume, health ui.Health) ui.Status {
+	health = health.Only(
+		whypb.Cause_CAUSE_VOLUME_BACKUP_FAILED, whypb.Cause_CAUSE_VOLUME_BACKUP_LATE, whypb.Cause_CAUSE_VOLUME_BACKUP_SHRUNK,
+		whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, whypb.Cause_CAUSE_BACKUP_MISSING,
+	)
+	isProtected := v.GetProtection().GetBackupSchedule() != "" && v.GetBackup().GetLastSuccess() != nil && v.GetBackup().GetFailures() == 0
+	return protectionStatus(human.VolumeBackup(v.VolumeView, time.Now()), isProtected, health)
+}
+
+func testStatus(v catalog.Volume, health ui.Health) ui.Status {
+	health = health.Only(whypb.Cause_CAUSE_BACKUP_TEST_FAILED, whypb.Cause_CAUSE_BACKUP_TEST_BLOCKED)
+	t := v.GetBackupTest()
+	hasPassed := v.GetProtection().GetBackupTest() && t.GetPassed() != nil && t.GetFailed() == nil
+	return protectionStatus(human.VolumeBackupTest(v.VolumeView, time.Now()), hasPassed, health)
+}
+
+func standbyStatus(v catalog.Volume, health ui.Health) ui.Status {
+	health = health.Only(whypb.Cause_CAUSE_STANDBY_STALE, whypb.Cause_CAUSE_FAILOVER_NOT_READY, whypb.Cause_CAUSE_FAILOVER_BLOCKED)
+	isCurrent := v.GetStandby().GetRound() != nil && !v.GetStandby().GetStale()
+	return protectionStatus(human.VolumeStandby(v.VolumeView, time.Now()), isCurrent, health)
+}
+
+// protectionStatus is good only if the protection has succeeded, and has no finding.
+func protectionStatus(text string, hasSucceeded bool, health ui.Health) ui.Status {
+	if hasSucceeded {
+		return health.Tint(ui.Status{Text: text, Tone: ui.Good})
 	}
-	return s
+	return health.Tint(ui.Status{Text: text, Tone: ui.Idle})
 }
 
 func link(name string) ui.Link { return ui.LinkTo("volumes", name) }
@@ -160,24 +173,24 @@ func countCopies(v catalog.Volume) (all, down int) {
 
 func isStandalone(h *controlpb.VolumeHolder) bool { return h.GetVolume().GetStandalone() }
 
-func status(v catalog.Volume) ui.Status {
+func state(v catalog.Volume) ui.Status {
 	switch all, down := countCopies(v); {
 	case v.GetVolume().GetRemoved():
 		return ui.Status{Text: "being removed", Tone: ui.Busy}
 	case v.GetMoveStalled():
-		return ui.Status{Text: "move stalled", Tone: ui.Bad}
+		return ui.Status{Text: "move stalled", Tone: ui.Muted}
 	case volume.Moving(v.GetVolume().GetMove()):
 		return ui.Status{Text: "moving", Tone: ui.Busy}
 	case len(volume.Missing(v.GetVolume())) > 0:
-		return ui.Status{Text: "data missing", Tone: ui.Bad}
+		return ui.Status{Text: "data missing", Tone: ui.Muted}
 	case anonymous.Of(v.VolumeView) != nil:
 		return ui.Status{Text: anonymous.Describe(v.VolumeView), Tone: ui.Idle}
 	case down > 0:
-		return ui.Status{Text: "node down", Tone: ui.Bad}
+		return ui.Status{Text: "node down", Tone: ui.Muted}
 	case volume.Unavailable(v.GetVolume()) != "":
-		return ui.Status{Text: volume.Word(volume.Availability(v.GetVolume())), Tone: ui.Warn}
+		return ui.Status{Text: volume.Word(volume.Availability(v.GetVolume())), Tone: ui.Muted}
 	case all > max(1, int(v.GetTasks())): // one copy per task is normal, as for a global service
-		return ui.Status{Text: fmt.Sprintf("%d copies", all), Tone: ui.Warn}
+		return ui.Status{Text: fmt.Sprintf("%d copies", all), Tone: ui.Muted}
 	case v.GetTasks() > 0 || v.Local.GetMounted():
 		return ui.Status{Text: "in use", Tone: ui.Good}
 	case !v.InCluster || slices.ContainsFunc(v.GetHolders(), isStandalone):

@@ -34,7 +34,8 @@ func find(ctx context.Context, r *ui.Request) (s *ui.Subject, err error) {
 	}
 	v := s.Volume
 	spec, policy := v.GetVolume().GetSpec(), v.GetVolume().GetPolicy()
-	s.Path, s.Tabs, s.Status, s.Object = link(v.Name()).Path, []string{"Overview", "Size"}, status(v), access.ObjectOf(event.Volume, spec)
+	s.Path, s.Tabs, s.Object = link(v.Name()).Path, []string{"Overview", "Size"}, access.ObjectOf(event.Volume, spec)
+	s.Status, s.Health = status(v, r.Findings()), healthOf(v, r.Findings())
 	s.Facts = append(ui.OwnerFacts(spec.GetLabels()),
 		ui.Plain("Mounts", external(v)), ui.Plain("Size limit", limit(v)), ui.Plain("Group", policy.GetGroup()),
 		ui.Plain("Scope", volume.Word(policy.GetScope())), ui.Plain("Sharing", volume.Word(policy.GetSharing())),
@@ -155,7 +156,7 @@ func loadCopies(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	v := s.Volume
 	all, down := countCopies(v)
 	data := details{
-		Name: v.Name(), Copies: ui.Paginate(r, copyRows(v)), Services: ui.ServiceLinks(v.GetServices()), Obstacle: obstacle(v),
+		Name: v.Name(), Copies: ui.Paginate(r, copyRows(v, s.Health)), Services: ui.ServiceLinks(v.GetServices()), Obstacle: obstacle(v),
 		Missing: len(volume.Missing(v.GetVolume())) > 0, HasCopy: len(v.GetHolders()) > 0, Down: down > 0, Diverged: all > 1,
 		Warnings: human.VolumeWarnings(v.VolumeView),
 	}
@@ -167,7 +168,7 @@ func loadCopies(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	case volume.Moving(m):
 		data.Move = ui.Status{Text: "Moving from " + human.VolumeMove(v.VolumeView), Tone: s.Status.Tone}
 	case m.GetErr() != "":
-		data.Move = ui.Status{Text: "Last move, from " + human.VolumeMove(v.VolumeView), Tone: ui.Warn}
+		data.Move = ui.Status{Text: "Last move, from " + human.VolumeMove(v.VolumeView), Tone: ui.Muted}
 	}
 	if r.Allows("GET", "/containers") {
 		for _, name := range v.Local.GetContainers() {
@@ -177,9 +178,10 @@ func loadCopies(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) 
 	return data, nil
 }
 
-func copyRows(v catalog.Volume) (rows []copyRow) {
+func copyRows(v catalog.Volume, health ui.Health) (rows []copyRow) {
+	missing := health.Tint(ui.Status{Text: "missing", Tone: ui.Muted})
 	for _, c := range volume.Missing(v.GetVolume()) {
-		rows = append(rows, copyRow{ui.Link{Text: c.GetHostname()}, ui.Status{Text: "missing", Tone: ui.Bad}, c.GetCreatedAt(), c.GetUsedAt()})
+		rows = append(rows, copyRow{ui.Link{Text: c.GetHostname()}, missing, c.GetCreatedAt(), c.GetUsedAt()})
 	}
 	for _, h := range v.GetHolders() {
 		row := copyRow{nodeLink(h), ui.Status{Text: "available", Tone: ui.Good}, h.GetVolume().GetCreatedAt(), h.GetVolume().GetUsedAt()}
@@ -192,7 +194,7 @@ func copyRows(v catalog.Volume) (rows []copyRow) {
 		}
 		tone := ui.Idle
 		if h.GetDown() {
-			notes, tone = append(notes, "node down"), ui.Bad
+			notes, tone = append(notes, "node down"), missing.Tone
 		}
 		if len(notes) > 0 {
 			row.Status = ui.Status{Text: strings.Join(notes, ", "), Tone: tone}

@@ -39,7 +39,7 @@ func TestDashboardContainersAndImages(t *testing.T) {
 
 	t.Log("a container on another node can be read, but not changed")
 	b.Open(home + "/containers")
-	b.AwaitText("tbody", `far failed, exit code 3 .* near running, healthy .*8081->80/tcp`)
+	b.AwaitText("tbody", `far failed, exit code 3.* near running, healthy .*8081->80/tcp`)
 	b.Screenshots("containers")
 	b.Click("tbody a")
 	b.AwaitText("main", "Only its own node can change")

@@ -35,6 +35,9 @@ func TestDashboardInABrowser(t *testing.T) {
 	updateService(t, c, b)
 	useShell(t, c, b, home)
 
+	t.Log("the charts show that history")
+	checkCharts(b, home, "shop")
+
 	t.Log("every page is checked")
 	createObjectsWithMarkup(t, c)
 	site := checkEveryPage(t, b, home)
@@ -134,7 +137,8 @@ func breakAndRollBack(b *browser.Browser, stack string) {
 	b.Await(`!$("#deploy").disabled`)
 	b.CheckPage("main")
 	b.Click("#deploy")
-	b.AwaitText("#service-"+stack+"_api .status.bad", "crashing")
+	b.AwaitText("#service-"+stack+"_api .status.bad", "rollout paused|crash loop|exits immediately")
+	b.AwaitText("#findings", stack+"_api")
 	b.AwaitText(".problem", "DATABASE_URL: is not set")
 	b.Screenshots(stack + "-crashing")
 	b.Type("go")
@@ -144,6 +148,9 @@ func breakAndRollBack(b *browser.Browser, stack string) {
 	b.CheckPage("main")
 	b.Click(`main [href="/stacks/` + stack + `"]`)
 
+	b.Click(`.tabs [href$="/timeline"]`)
+	b.AwaitText("tr", "deploy stack "+stack)
+	b.Type("1")
 	b.Click("#undo")
 	b.AwaitText("ins", "DATABASE_URL")
 	b.Click("#roll-back")

@@ -178,9 +178,9 @@ func manageBackups(ctx context.Context, c *cluster.Cluster, admin *visitor.Visit
 	viewer, dir := visitor.AsUser(c, "vera", "viewer"), filepath.Join(c.WorkDir, "<i>backups")
 	admin.Expect("GET /backups", 200, "not scheduled", "Warning: no backups are scheduled", "!Back up now")
 	admin.Expect("POST /backups/run", 404, "no backup schedule")
-	admin.Expect("GET /health", 200, "healthy, with warnings", "no backups are scheduled")
-	admin.Expect("GET /", 200, "Cluster health needs attention warning: no backups are scheduled")
-	viewer.Expect("GET /", 200, "!Cluster health")
+	admin.Expect("GET /health", 200, "Health healthy Cluster", "no backups are scheduled")
+	admin.Expect("GET /", 200, "Backups : no backups are scheduled")
+	viewer.Expect("GET /", 200, "!no backups")
 	viewer.Expect("GET /health", 200, "found no problems", "Voters reachable 3 of 3", "Failures tolerated 1", "Root certificate expires 20")
 
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -207,7 +207,7 @@ func manageBackups(ctx context.Context, c *cluster.Cluster, admin *visitor.Visit
 	runOnM1(ctx, c, "swarm backup schedule set -d -R key.pub "+dir)
 	time.Sleep(time.Second)
 	admin.Expect("GET /backups", 200, "failing", `backups fail \(1 in a row\)`, "last failure .* not a directory", "cannot be listed")
-	admin.Expect("GET /health", 200, "unhealthy", "error: scheduled backups to .*&lt;i&gt;backups fail", "!in a row")
+	admin.Expect("GET /health", 200, "unhealthy", "error backup-failed cluster .* scheduled backups to .*&lt;i&gt;backups fail", "!in a row")
 	runOnM1(ctx, c, "swarm backup schedule rm")
 }
 
@@ -215,13 +215,13 @@ func loseManagers(c *cluster.Cluster, admin *visitor.Visitor) {
 	scoped := visitor.AsUser(c, "ci-b", "deployer,stack=b")
 	c.Crash(c.Nodes["m3"])
 	time.Sleep(5 * time.Second)
-	scoped.Expect("GET /health", 200, "unhealthy", "error: m3: .*its daemon is stopped", "m3 Unreachable", "Failures tolerated 0", "!Diagnose")
+	scoped.Expect("GET /health", 200, "unhealthy", "error daemon-stopped node m3 .*it is down", "m3 Unreachable", "Failures tolerated 0", "!Diagnose|· Silence")
 	start := time.Now()
 	scoped.Expect("GET /", 200)
 	if took := time.Since(start); took > 200*time.Millisecond {
 		c.T().Errorf("with a manager down, the overview took %s", took)
 	}
-	scoped.Follow("/").Await(time.Minute, "Cluster health needs attention error: m3")
+	scoped.Follow("/").Await(time.Minute, "error daemon-stopped node m3")
 	admin.Expect("GET /audit?q=method=CreateService", 200, "the audit log of m3 is omitted", "create service web")
 
 	c.Crash(c.Nodes["m2"])

@@ -40,19 +40,19 @@ func TestUsageWarningsEventsAndLogs(t *testing.T) {
 
 func checkUsageAndWarnings(t *testing.T, viewer, scoped *visitor.Visitor) {
 	t.Helper()
-	const warning = `Node warnings warning on w1 : log drivers: service billing: .*&lt;b&gt;refused`
-	viewer.Expect("GET /", 200, warning, "Nodes ready 2 of 2", "!No service or node needs",
+	const warning = `warning node-warning node w1 Jan 01 .* log drivers: service billing: .*&lt;b&gt;refused`
+	viewer.Expect("GET /", 200, warning, "Nodes healthy 1 of 2", "!No service or node needs",
 		`CPU 128 cores used 20 \(16%\) reserved 40 \(31%\) Memory 128GiB used 10GiB \(8%\) reserved 56GiB \(44%\)`)
-	viewer.Expect("GET /nodes", 200, warning, `w1 ready, with warnings .* used 18 \(28%\) reserved 36 \(56%\) .* m1 ready .* used 2 \(3%\)`, "Tasks: running starting")
-	viewer.Expect("GET /nodes?q=refused", 200, "w1 ready", "!m1 ready")
+	viewer.Expect("GET /nodes", 200, warning, `w1 node warning .* used 18 \(28%\) reserved 36 \(56%\) .* m1 ready .* used 2 \(3%\)`, "Tasks: running starting")
+	viewer.Expect("GET /nodes?q=refused", 200, "w1 node warning", "!m1 ready")
 	viewer.Expect("GET /nodes?q=nothing", 200, "No node matches")
 	viewer.Expect("GET /nodes/w1", 200, warning, `Memory 64GiB used 9GiB \(14%\) reserved 56GiB \(88%\)`, `billing\.1 running`)
-	viewer.Expect("GET /nodes/w1/stats", 200, "capacity 64GiB")
-	viewer.Expect("GET /services/a_web/stats?range=5m", 200, `no limit .* limit 4GiB 4GiB 3GiB 2GiB 1GiB 0B UTC( \d\d:\d\d){6}`, `as a table .* 400\.0% 2GiB`)
+	viewer.Expect("GET /nodes/w1/stats", 200, "Memory 1GiB a_web 8GiB billing")
+	viewer.Expect("GET /services/a_web/stats?range=5m", 200, `CPU 400\.0% used Memory 2GiB used 4GiB limit`, `as tables .* 400\.0% .* 2GiB 4GiB`)
 	viewer.Expect("GET /events", 200, "node w1 warning .*198.51.100.7")
 	for path, want := range map[string]string{
-		"/":                         `Node warnings warning on w1 : log drivers: .* used 4 \(3%\) reserved 8 \(6%\) .* in your scope`,
-		"/nodes":                    `w1 ready, with warnings .* used 2 \(3%\) reserved 4 \(6%\)`,
+		"/":                         `warning \S+ node w1 .* log drivers: .* used 4 \(3%\) reserved 8 \(6%\) .* in your scope`,
+		"/nodes":                    `w1 node warning .* used 2 \(3%\) reserved 4 \(6%\)`,
 		"/nodes/w1":                 `log drivers: .* used 1GiB \(2%\) reserved 0B`,
 		"/nodes/w1/stats":           "Memory 1GiB",
 		"/nodes/w1/events?show=all": "node w1 update",
@@ -112,7 +112,7 @@ func checkEvents(ctx context.Context, c *cluster.Cluster, admin, viewer, scoped 
 	time.Sleep(time.Minute)
 	viewer.Expect("GET /events?tail=1&show=notable&q=event=die+service=billing+service=many", 200, `task billing\.1 failed`)
 	viewer.Expect("GET /events?tail=3&show=notable&q=type=task", 200, `loop\.\d failed .* and \d+ more in this service .* billing\.1 failed`, "!service many|loop.* loop")
-	viewer.Expect("GET /", 200, `Services that need attention \(1\) .* loop crashing`, `Recent failures and actions .* billing\.1 failed`,
+	viewer.Expect("GET /", 200, `Errors 1 .* Services healthy 2 of 4 .* error exits-at-once service loop`, `Recent failures and actions .* billing\.1 failed`,
 		"service many scaled root@m1 .*replicas 35 → 0", "service a_web restarted dashboard:admin", "!restarted .* restarted|user ci-a")
 	viewer.Expect("GET /events?show=all", 200, "task .* preparing", "!billing")
 	viewer.Expect("GET /events?q=event=start+service=billing", 200, `task billing\.1 start`)
@@ -140,8 +140,8 @@ func checkSlowAndDeadNode(c *cluster.Cluster, viewer *visitor.Visitor) {
 	live.Await(2*time.Second, `CPU 64 cores used 18 `)
 	c.Nodes["w1"].Faults.Clear()
 	c.Crash(c.Nodes["w1"])
-	live.Await(time.Minute, "Node warnings error on w1 : down")
-	viewer.Expect("GET /", 200, "Nodes ready 1 of 2", "error on w1 : down", "CPU 64 cores", "node w1 down", "!have reported")
+	live.Await(time.Minute, `w1 down; .* error \S+ node w1`)
+	viewer.Expect("GET /", 200, "Nodes healthy 1 of 2", `error \S+ node w1`, "CPU 64 cores", "node w1 down", "!have reported")
 	viewer.Expect("POST /logout", 200)
 	live.Await(time.Second, "^closed")
 }

@@ -31,7 +31,7 @@ func TestDashboardPages(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Mixed: true, KeepStats: true}, func(ctx context.Context, c *cluster.Cluster) {
 		admin, viewer := visitor.WithLink(c, session.Admin), visitor.WithLink(c, session.Viewer)
-		viewer.Expect("GET /", 200, "No services yet", "Nodes ready 2 of 2", "Managers reachable 1 of 1")
+		viewer.Expect("GET /", 200, "No services yet", "Nodes healthy 2 of 2", "Managers reachable 1 of 1")
 		cluster.SetUsage(c, "web", cluster.Usage{Cores: 0.25, MemoryBytes: 8 << 20})
 		runOnM1(ctx, c, "network create --internal back", "network create front", "node update --label-add zone=a w1",
 			"service create --name web --replicas 2 --network back --network front -p 8080:80 -e KEY=<s3cret> nginx:1",
@@ -41,7 +41,7 @@ func TestDashboardPages(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		ofTask := "/tasks/" + c.Serving("web")[0].GetId()
 		for path, patterns := range map[string][]string{
-			"/":                         {"Services healthy 3 of 4", "Tasks running 4 of 5", "Updated stuck down why. 0/1"},
+			"/":                         {"Services healthy 3 of 4", "Errors 1 and 0 warnings", "Updated stuck no node fits why. 0/1"},
 			"/services?q=WEB+running":   {"web running 2/2 replicated nginx:1 .*8080", "!stuck"},
 			"/services/web":             {"2 of 2 up to date", `web\.2 running`, "!Scale|Remove"},
 			"/services/web/spec":        {"KEY=…", "does not show"},

@@ -144,8 +144,8 @@ func (p resourcePages) routes(ctx context.Context) {
 		"service create -d --name off --replicas 0 --route host=*.example.org,tls=internal nginx:1")
 	time.Sleep(time.Minute)
 	page := p.viewer.Expect("GET /routes", 200,
-		`bank.example.org/ bank :80 none ready why\? off none .* shop.example.org/&lt;b&gt; shop_web :80 1 ready internal valid \d{4}-\d\d-\d\d, in `,
-		`\*.example.org/ off :80 no replicas`).Body.String()
+		`bank.example.org/ open bank :80 none ready; no node fits why\? off none .* shop.example.org/&lt;b&gt; open shop_web :80 1 ready internal valid \d{4}-\d\d-\d\d, in `,
+		`\*.example.org/ off :80 none ready internal`).Body.String()
 	if !strings.Contains(page, `href="https://shop.example.org/%3Cb%3E"`) || !strings.Contains(page, `href="http://bank.example.org/"`) || strings.Contains(page, "//*") {
 		p.T().Errorf("wrong links to the sites in:\n%s", page)
 	}
@@ -159,7 +159,8 @@ func (p resourcePages) routes(ctx context.Context) {
 		Host: "office.example.org", Path: "/", OwnerId: svc.GetId(), Recent: outcomes,
 		Counts: &routestatspb.Counts{Requests: 40, Outcomes: outcomes, Durations: []uint64{0, 0, 0, 40}},
 	}})
-	p.deployer.Expect("GET /routes", 200, `office.example.org/ allow shop_web :80 1 ready, failing why\? off none 40 30 \(75.0%\) 1.9ms`)
+	time.Sleep(10 * time.Second)
+	p.deployer.Expect("GET /routes", 200, `office.example.org/ open allow shop_web :80 1 ready; route failing why\? off none 40 30 \(75.0%\) 1.9ms`)
 	p.deployer.Expect("GET /services/shop_web/stats", 200, `office.example.org/ 40 .* 30 \(75.0%\) 1.5ms`, "shop.example.org/&lt;b&gt; 0 ")
 	p.viewer.Expect("GET /services/bank/stats", 200, "bank.example.org/ 0 ", "!office")
 	p.Nodes["w1"].RouteTraffic.Store(nil)
@@ -202,7 +203,9 @@ func (p resourcePages) volumes(ctx context.Context) {
 	p.viewer.Expect("GET /volumes/-/sizes", 200, "may be incomplete", "cache w1")
 	p.admin.Expect("GET /containers", 200, "are missing. w2: ")
 	time.Sleep(2 * time.Minute)
-	p.viewer.Expect("GET /volumes", 200, `shop_data node down w2 \(down\) .* share`)
+	// The findings wait for the isolated node, so the first response has only the states.
+	p.viewer.Expect("GET /volumes", 200, "findings are not available yet", `shop_data node down w2 \(down\) .* share`)
+	p.viewer.Follow("/volumes").Await(time.Second, "shop_data node down; node unreachable")
 	want := "Remove volume shop_data?\nAll its data on node w2 is deleted. This cannot be undone.\nA node that is down (w2) deletes its copy when it reconnects."
 	if got := confirmation(p.deployer, "/volumes/shop_data"); got != want {
 		p.T().Errorf("the confirmation is %q, want %q", got, want)

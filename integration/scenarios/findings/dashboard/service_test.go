@@ -48,12 +48,13 @@ func TestDashboardShowsFailures(t *testing.T) {
 			"service create -d --name nightly --schedule @yearly --restart-condition none fast:1",
 			"service run -d nightly -- <i>", "service update -d --image fast:1 web")
 		time.Sleep(time.Minute)
-		expectMarkup(t, viewer, "/services?q=absent", `class="status bad">failed to start, retrying`)
+		expectMarkup(t, viewer, "/services?q=absent", `class="status bad">cannot start`)
+		expectMarkup(t, viewer, "/services/absent", `class="status bad">failed to start, retrying`)
 
 		for range 15 { // poll for longer than one crash cycle of the service "slow"
-			for _, name := range []string{"fast", "slow", "sick"} {
-				const red = `class="status bad">crashing, (at least )?\d+ in a row`
-				expectMarkup(t, viewer, "/services?q="+name+"+crashing", red)
+			for name, status := range map[string]string{"fast": "crash loop", "slow": "out of memory", "sick": "unhealthy"} {
+				red := `class="status bad">` + status
+				expectMarkup(t, viewer, "/services?q="+name, red)
 				expectMarkup(t, viewer, "/services/"+name, `(?s)`+red+`.*class="problem bad".*id="slot-1".*class="status bad"`)
 			}
 			if chips := viewer.Expect("GET /nodes", 200).Body.String(); regexp.MustCompile(`(fast|slow|sick)\.1: (running|ready|starting)`).MatchString(chips) {
@@ -61,16 +62,16 @@ func TestDashboardShowsFailures(t *testing.T) {
 			}
 			time.Sleep(2 * time.Second)
 		}
-		viewer.Expect("GET /", 200, `fast:? crashing, \d in a row`)
-		viewer.Expect("GET /services/fast", 200, "crash loop: fast.1", "hello from", "Logs of the failed task", "of 1 running", "!up to date")
+		viewer.Expect("GET /", 200, "fast crash loop")
+		viewer.Expect("GET /services/fast", 200, `error crash-loop service fast .* fast\.1 crashing, \d+ in a row`, "hello from", "Logs of the failed task", "of 1 running", "!up to date")
 		viewer.Expect("GET /services/slow", 200, "out of memory")
 		viewer.Expect("GET /services/absent", 200, "&lt;b&gt;denied")
 		viewer.Expect("GET /services/sick", 200, "health check")
 		viewer.Expect("GET /services/web", 200, "web : rolled back", `web\.1.* 3 after 3s`, "hello from")
 		admin.Expect("GET /services/web/history", 200, "Revision 3 current rollback completed nginx:1 .* by manager/", "Revision 2 rolled back fast:1 .* by root")
 
-		viewer.Expect("GET /jobs", 200, `nightly failed why. failed run 1, .* 3s @yearly \d+.*, in `, "once completed completed run 1", "!web")
-		viewer.Expect("GET /services/nightly", 200, "nightly : failed", "exit status 3", "Logs of the failed task")
+		viewer.Expect("GET /jobs", 200, `nightly exited why. failed run 1, .* 3s @yearly \d+.*, in `, "once completed completed run 1", "!web")
+		viewer.Expect("GET /services/nightly", 200, "nightly : exited", "exit status 3", "Logs of the failed task")
 		viewer.Expect("GET /services/nightly/runs", 200, "Next run", `1 failed manual .* 3s nightly\.1 \(failed\) .*3`, "Arguments: .hidden.", "!1–1 of 1|&lt;i")
 		admin.Expect("GET /services/nightly/runs", 200, "Arguments: &lt;i&gt;")
 		expectMarkup(t, viewer, "/services/once/runs", `href="/tasks/\w+/logs">once\.1 \(complete\)`)
@@ -78,7 +79,7 @@ func TestDashboardShowsFailures(t *testing.T) {
 
 		runOnM1(ctx, c, "service rm slow absent sick", "service update -d --update-failure-action pause --image fast:1 web")
 		time.Sleep(30 * time.Second)
-		viewer.Expect("GET /services/web", 200, `web rollout paused; crashing, \d in a row`, "exit status 3", "hello from", "Image nginx:1 fast:1", "until the rollout is resumed")
+		viewer.Expect("GET /services/web", 200, "web rollout paused", `crashing, \d in a row`, "exit status 3", "hello from", "Image nginx:1 fast:1", "until the rollout is resumed")
 
 		c.Script("fast:1", executortest.Behaviour{})
 		time.Sleep(8 * time.Minute) // wait for one more crash: the next task was prepared with the old behavior
@@ -98,12 +99,11 @@ func checkMissingReplicas(ctx context.Context, c *cluster.Cluster, viewer *visit
 		"service create -d --name dependent --depends-on warming:healthy nginx:1", "service create -d --name orphan --depends-on missing nginx:1",
 		"service create -d --name unplaced --constraint node.hostname==none nginx:1",
 		"service create -d --name limited --replicas 2 --restart-max-attempts 1 nginx:1")
-	expect("dependent", `busy">starting`)
 	time.Sleep(10 * time.Second)
 	expect("warming", `busy">starting`)
-	expect("dependent", `busy">starting`)
-	expect("orphan", `bad">down`)
-	expect("unplaced", `bad">down`)
+	expect("dependent", `busy">pending`)
+	expect("orphan", `busy">pending`)
+	expect("unplaced", `bad">no node fits`)
 	for range 2 {
 		for _, task := range c.Serving("limited") {
 			for _, n := range c.Nodes {
@@ -114,7 +114,7 @@ func checkMissingReplicas(ctx context.Context, c *cluster.Cluster, viewer *visit
 		}
 		time.Sleep(time.Minute)
 	}
-	expect("limited", `bad">degraded, 1 not restarted`)
+	expect("limited", `bad">crash loop`)
 }
 
 func TestDashboardShowsAndMakesChanges(t *testing.T) {
@@ -129,7 +129,7 @@ func TestDashboardShowsAndMakesChanges(t *testing.T) {
 		const web = "/services/shop_web"
 		version := func() string { return fmt.Sprint("&version=", c.Service("shop_web").GetVersion()) }
 
-		expectMarkup(t, admin, "/services/db", `href="/volumes/data">data \(on m1\)`, `href="/routes\?q=db.example.org"`,
+		expectMarkup(t, admin, "/services/db", `href="/volumes/data">data \(on m1\)`, `href="/routes/db.example.org%2F"`,
 			`Volumes that are kept: data \(on m1\)`, "Routes that stop serving: db.example.org", "Ports that are closed: .*5432")
 		expectMarkup(t, deployer, "/services", `href="/stacks/shop"`)
 		reader.Expect("GET "+web+"/spec", 200, "Container Image: nginx:1.* Environment KEY=s3cret OLD=1 .*Policies.* UpdateConfig", "!Remove")

@@ -214,7 +214,7 @@ func checkDeployAndRollback(ctx context.Context, c *cluster.Cluster, team *visit
 	live.Await(5*time.Minute, `shop_web : .*(exit|status).* 3.* Roll back…`)
 	team.Expect("GET /stacks/shop", 200, "shop_web : rollout paused", "route shop.example.org/ port 80, TLS off shop_web", "secret shop_pw shop_web", "!s3cret")
 	team.Expect("GET /stacks", 200, `shop .* \(shop_web\) 2 ./3 2 ci`, "!other|loose")
-	team.Expect("GET /", 200, `All stacks .* shop .* \(shop_web\)`, "!other|loose")
+	team.Expect("GET /", 200, `All stacks .* shop .* \(shop_web\)`, `!\bother|loose`)
 	team.Expect("GET /stacks/shop/diff", 200, "revision 1 to revision 2", "change service shop_web", "&lt;b&gt;s3cret-1.*s3cret-2", "!shop_db|stack.image")
 	team.Expect("GET /services/shop_web/history", 200, "Image nginx:1 nginx:2", "!stack.image")
 

@@ -32,6 +32,18 @@ type line struct {
 	nodes []string
 }
 
+// linesOf returns the lines of a subject's ordered milestones. A node's are not folded, because its timeline omits the
+// deploys that separate them.
+func linesOf(s subject, list []*eventspb.Milestone) (lines []line) {
+	if s.kind != event.Node {
+		return withoutParts(fold(list))
+	}
+	for _, m := range list {
+		lines = append(lines, line{Milestone: m})
+	}
+	return lines
+}
+
 // fold joins the repetitions that the record keeps apart by their nodes. The list must be ordered.
 func fold(list []*eventspb.Milestone) (lines []line) {
 	repeatable := make(map[string]map[string]int) // indexes of lines, by service ID and action
@@ -44,7 +56,7 @@ func fold(list []*eventspb.Milestone) (lines []line) {
 			lines = append(lines, line{Milestone: m})
 			continue
 		}
-		if i, ok := repeatable[e.GetId()][e.GetAction()]; ok && milestone.Continues(lines[i].Milestone, e) {
+		if i, ok := repeatable[e.GetId()][e.GetAction()]; ok && lines[i].includes(e) {
 			lines[i].Milestone = milestone.Extend(lines[i].Milestone, m)
 			if !slices.Contains(lines[i].nodes, e.GetNodeName()) {
 				lines[i].nodes = append(lines[i].nodes, e.GetNodeName())
@@ -58,6 +70,12 @@ func fold(list []*eventspb.Milestone) (lines []line) {
 		lines = append(lines, line{m, []string{e.GetNodeName()}})
 	}
 	return lines
+}
+
+// includes reports whether a repetition on another node has started during the line, or soon after it.
+func (l line) includes(e *eventspb.Event) bool {
+	isDuring := e.GetTime().AsTime().Before(milestone.Latest(l.Milestone).GetTime().AsTime())
+	return isDuring || milestone.Continues(l.Milestone, e)
 }
 
 // entries returns the entry of a line. A finding has a second one for its end, and a new leader for the time without one.

@@ -58,7 +58,7 @@ func (r Reader) Read(request *eventspb.GetTimelineRequest) (*eventspb.GetTimelin
 	if !feature.Timeline.In(r.State.Cluster()) {
 		warnings = append(warnings, `findings, reboots and leaders are not recorded until you run "muster swarm upgrade --finalize"`)
 	}
-	entries := r.entries(withoutParts(fold(selected)), p)
+	entries := r.entries(linesOf(s, selected), p)
 	return &eventspb.GetTimelineResponse{Entries: entries, Type: s.kind, Name: s.name, Warnings: warnings}, nil
 }
 

@@ -151,6 +151,24 @@ func TestCrashesOnSeveralNodesShareALine(t *testing.T) {
 	s.expect(nil, "0 crash (9 times in 8m0s on w0, w1)", "539 deploy", "540 crash (3 times in 2m0s on w1, w0)")
 }
 
+func TestLongCrashLoopOnSeveralNodesSharesALine(t *testing.T) {
+	s := newScene(t)
+	for i := range int64(121) {
+		s.log.Append(summaryOf("web", "crash", fmt.Sprint("w", i%3), second(i*60).AsTime()))
+	}
+	s.log.Append(summaryOf("web", "crash", "w1", second(3*3600).AsTime()))
+	s.expect(nil, "0 crash (121 times in 2h0m on w0, w1, w2)", "10800 crash (on w1)")
+}
+
+func TestDeploySeparatesTheCrashesOnANode(t *testing.T) {
+	s := newScene(t)
+	joined := summaryOf("w1", "node", "w1", second(0).AsTime())
+	joined.First.Type = event.Node
+	s.log.Append(joined, summaryOf("web", "crash", "w1", second(10).AsTime()))
+	s.log.Append(summaryOf("web", "deploy", "", second(20).AsTime()), summaryOf("web", "crash", "w1", second(30).AsTime()))
+	s.expect(&eventspb.GetTimelineRequest{Type: event.Node, Name: "w1"}, "0 node", "10 crash", "30 crash")
+}
+
 func TestMissingEntriesAreAGap(t *testing.T) {
 	s := newScene(t)
 	s.log.Restore(nil, second(100).AsTime())

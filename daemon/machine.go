@@ -159,7 +159,10 @@ func (r *runtime) describe(ctx context.Context, given describe.Given) (*clusterp
 	d.ReservedMemoryBytes = max(0, r.cfg.MemoryReserve) // not the default, so that an upgrade leaves no task pending
 	d.ComparesVolumes = volumes.Local{Store: r.volumes}.ComparesVolumes()
 	d.SpareImageBytes = r.diskWatch.Spare()
-	d.BootId = r.bootID
+	d.BootId = r.boot.ID
+	if err := r.boot.Restore(); err != nil { // the next description retries
+		r.log.DebugContext(ctx, "the timeline may show the daemon's next start as a reboot", "err", err)
+	}
 	return d, nil
 }
 

@@ -99,8 +99,8 @@ type runtime struct {
 	// support for it.
 	key        wireguard.Key
 	encryption *onDemand
-	// bootID is empty if the run directory cannot store it.
-	bootID string
+	// boot has no ID if the run directory cannot store it.
+	boot bootid.Boot
 }
 
 func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers images.Fetcher, fetch files.Fetch, log *slog.Logger) (*runtime, error) {
@@ -112,7 +112,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	if r.key, err = wireguard.LoadKey(filepath.Join(cfg.RunDir, "wireguard", "key")); err != nil {
 		return nil, err
 	}
-	if r.bootID, err = bootid.Load(cfg.RunDir); err != nil {
+	if r.boot, err = bootid.Load(cfg.RunDir); err != nil {
 		log.WarnContext(ctx, "the timeline will not show the reboots of this host", "err", err)
 	}
 	if r.appArmor, err = apparmor.LoadDefault(ctx); err != nil {

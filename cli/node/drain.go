@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,10 +10,10 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/drain"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/cli/task"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/volume/movekind"
-	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -29,6 +28,8 @@ const (
 	reasonPollCount = 10
 	// reasonTimeout limits such a query.
 	reasonTimeout = 5 * time.Second
+
+	drainContinues = "the node keeps draining in the background"
 )
 
 // waitEmpty waits until no task is left on a node, and reports progress.
@@ -36,59 +37,57 @@ func waitEmpty(
 	ctx context.Context, env *command.Env, tasks controlpb.TaskServiceClient, volumes controlpb.VolumeServiceClient,
 	names task.Names, node string, limit time.Duration,
 ) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, errDrainTimeout)
-	defer cancel()
 	var known []*clusterpb.Task // the result of the last successful poll
-	lastPrinted, waits := "", ""
-	for polls := 1; ; polls++ {
-		left, err := tasksLeft(ctx, tasks, node)
-		if err == nil && len(left) == 0 {
-			return finishDrain(ctx, env, volumes, node, limit)
-		}
-		// A timeout is not a listing error. The manager may report DeadlineExceeded just before ctx expires
-		// here.
-		if err != nil && ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
-			return fmt.Errorf("list the remaining tasks: %w", err)
-		}
-		if err == nil {
-			if polls%reasonPollCount == 0 || waits != "" && len(left) != len(known) {
-				waits = reasons(ctx, tasks, names, left)
-			}
-			known = left
-		}
-		if text := progressOf(len(left), waits); err == nil && text != lastPrinted {
-			fmt.Fprintln(env.Err, text)
-			lastPrinted = text
-		}
-		if wait.Sleep(ctx, drainPoll) {
-			continue
-		}
-		if errors.Is(context.Cause(ctx), errDrainTimeout) && len(known) > 0 {
-			waits = reasons(context.WithoutCancel(ctx), tasks, names, known)
-		}
-		return drainError(context.Cause(ctx), limit, waits)
+	loop := poll.Loop{
+		Period: drainPoll, Timeout: limit, Start: time.Now(), Interrupted: drainContinues,
+		Report:   func(status string) { fmt.Fprintln(env.Err, status) },
+		TimedOut: func(string) error { return notDrained(limit, reasons(ctx, tasks, names, known)) },
 	}
+	polls, waits := 0, ""
+	err := loop.Run(ctx, func(ctx context.Context) (string, bool, error) {
+		left, err := tasksLeft(ctx, tasks, node)
+		if err != nil {
+			return "", false, fmt.Errorf("list the remaining tasks: %w", err)
+		}
+		if len(left) == 0 {
+			return "", true, nil
+		}
+		if polls++; polls%reasonPollCount == 0 || waits != "" && len(left) != len(known) {
+			waits = reasons(ctx, tasks, names, left)
+		}
+		known = left
+		return progressOf(len(left), waits), false, nil
+	})
+	if err != nil {
+		return err
+	}
+	loop.TimedOut = func(string) error { return notDrained(limit, "; a volume is still moving to its standby") }
+	if err := loop.Run(ctx, checkMoves(env, volumes, node)); err != nil {
+		return err
+	}
+	fmt.Fprintln(env.Out, "drained: no task is left")
+	return nil
 }
 
-// finishDrain waits for the volumes that are moving to their standbys. They need the node after their tasks have exited.
-func finishDrain(ctx context.Context, env *command.Env, volumes controlpb.VolumeServiceClient, node string, limit time.Duration) error {
+// checkMoves waits for the volumes that are moving to their standbys. They need the node after their tasks have exited.
+func checkMoves(env *command.Env, volumes controlpb.VolumeServiceClient, node string) poll.Check {
 	awaited := make(map[string]bool)
-	for {
+	return func(ctx context.Context) (string, bool, error) {
 		all, err := client.ListVolumes(ctx, volumes)
 		if errdefs.IsPermissionDenied(err) {
 			env.Warn("you may not list volumes, so one may still be moving from the node to its standby")
-			err = nil
+			return "", true, nil
 		}
-		if err != nil && ctx.Err() == nil {
-			return fmt.Errorf("list the remaining volumes: %w", err)
+		if err != nil {
+			return "", false, fmt.Errorf("list the remaining volumes: %w", err)
 		}
-		done := err == nil
+		done := true
 		for _, view := range all {
 			name, m := view.GetVolume().GetId(), view.GetVolume().GetMove()
 			switch {
 			case !movekind.RulesOf(m).Planned() || m.GetSource() != node:
 			case m.GetPhase() == volume.Failed && awaited[name]:
-				return fmt.Errorf("the node is not drained, because volume %s has not moved to its standby: %s", name, m.GetErr())
+				return "", false, fmt.Errorf("the node is not drained, because volume %s has not moved to its standby: %s", name, m.GetErr())
 			case volume.Moving(m):
 				if !awaited[name] {
 					fmt.Fprintf(env.Err, "draining: volume %s is moving to its standby\n", name)
@@ -96,18 +95,15 @@ func finishDrain(ctx context.Context, env *command.Env, volumes controlpb.Volume
 				awaited[name], done = true, false
 			}
 		}
-		if done {
-			fmt.Fprintln(env.Out, "drained: no task is left")
-			return nil
-		}
-		if !wait.Sleep(ctx, drainPoll) {
-			return drainError(context.Cause(ctx), limit, "; a volume is still moving to its standby")
-		}
+		return "", done, nil
 	}
 }
 
 // reasons explains the tasks that are left, as the suffix of a message. It returns "" if the query fails.
 func reasons(ctx context.Context, tasks controlpb.TaskServiceClient, names task.Names, left []*clusterpb.Task) string {
+	if len(left) == 0 {
+		return ""
+	}
 	ctx, cancel := context.WithTimeout(ctx, reasonTimeout)
 	defer cancel()
 	text, err := drain.Explain(ctx, tasks, names, left)
@@ -130,11 +126,6 @@ func tasksLeft(ctx context.Context, tasks controlpb.TaskServiceClient, node stri
 	return slices.DeleteFunc(all, func(t *clusterpb.Task) bool { return lifecycle.Ended(t.GetStatus().GetState()) }), err
 }
 
-var errDrainTimeout = errors.New("drain timed out")
-
-func drainError(cause error, limit time.Duration, waits string) error {
-	if errors.Is(cause, errDrainTimeout) {
-		return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("not drained in %s%s; the node keeps draining in the background", limit, waits)}
-	}
-	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the node keeps draining in the background")}
+func notDrained(limit time.Duration, waits string) error {
+	return fmt.Errorf("not drained in %s%s; %s", limit, waits, drainContinues)
 }

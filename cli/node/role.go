@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,11 +10,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/finding/deadvoter"
-	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -72,7 +71,7 @@ func newRoleCommand(env *command.Env, to clusterpb.NodeRole, cmd *cobra.Command)
 	cmd.Args = command.MinArgs(1)
 	cmd.RunE = func(cmd *cobra.Command, names []string) error { return c.run(cmd.Context(), names) }
 	flags.On(cmd.Flags(), &c.detach, "detach", "d", "do not wait for the role change to complete")
-	flags.Default(flags.Var(cmd.Flags(), "timeout", "", "maximum time to wait for each node", flags.Limit, flags.Into(&c.timeout)), "2m")
+	flags.Default(flags.Var(cmd.Flags(), "timeout", "", "maximum time to wait for each node; 0 is unlimited", flags.Limit, flags.Into(&c.timeout)), "2m")
 	return cmd
 }
 
@@ -147,23 +146,19 @@ func (c roleChange) change(ctx context.Context, n *clusterpb.Node) error {
 
 // wait waits until the node has the role. If that takes long, it reports the pending step.
 func (c roleChange) wait(ctx context.Context, id, name string) error {
-	start, lastPrinted := time.Now(), ""
-	for ctx.Err() == nil {
-		pending, err := c.pending(ctx, id)
-		switch waited := time.Since(start); {
-		case ctx.Err() != nil:
-		case err != nil || pending == "":
-			return err
-		case waited >= c.timeout:
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
-				`node %s is not a %s after %s: %s; the change continues in the background, see "muster swarm health"`, name, docker.Role(c.to), c.timeout, pending)}
-		case waited >= roleProgressDelay && pending != lastPrinted:
-			lastPrinted = pending
+	return poll.Loop{
+		Period: rolePoll, Timeout: c.timeout, Interrupted: "the role change continues in the background", ReportDelay: roleProgressDelay,
+		Report: func(pending string) {
 			fmt.Fprintln(c.env.Err, command.Printable("muster: waiting for "+name+": "+pending))
-		}
-		wait.Sleep(ctx, rolePoll)
-	}
-	return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the role change continues in the background")}
+		},
+		TimedOut: func(pending string) error {
+			return fmt.Errorf(`node %s is not a %s after %s: %s; the change continues in the background, see "muster swarm health"`,
+				name, docker.Role(c.to), c.timeout, pending)
+		},
+	}.Run(ctx, func(ctx context.Context) (string, bool, error) {
+		pending, err := c.pending(ctx, id)
+		return pending, pending == "", err
+	})
 }
 
 // pending returns the step that the change is waiting for, or "" once it is complete.

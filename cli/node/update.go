@@ -53,7 +53,7 @@ func newUpdateCommand(env *command.Env) *cobra.Command {
 	flags.Repeatable(flags.Var(fs, "taint-rm", "", "remove a taint by its key", flags.Name, flags.Append(&opts.taintRemove)))
 	flags.On(fs, &opts.wait, "wait", "", "with --availability drain, wait until the node has no tasks left")
 	opts.timeout = 15 * time.Minute
-	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait, with --wait or --role", flags.Limit, flags.Into(&opts.timeout)), "15m")
+	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait, with --wait or --role; 0 is unlimited", flags.Limit, flags.Into(&opts.timeout)), "15m")
 	return cmd
 }
 

@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -10,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/cli/render"
 	"github.com/muster/muster/cli/task"
 	"github.com/muster/muster/convert/flags"
-	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -69,11 +68,7 @@ func runRebalance(ctx context.Context, env *command.Env, service string, opts re
 	if opts.Detach {
 		return nil
 	}
-	err = awaitRebalance(ctx, env, services, response.GetService(), opts.Wait)
-	if err != nil && ctx.Err() != nil {
-		return &command.StatusError{Status: command.ExitInterrupted, Err: errors.New("interrupted: the rebalance continues in the background")}
-	}
-	return err
+	return awaitRebalance(ctx, env, services, response.GetService(), opts.Wait)
 }
 
 func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServiceClient, moves []*controlpb.PlannedMove) error {
@@ -102,31 +97,28 @@ func showMoves(ctx context.Context, env *command.Env, nodes controlpb.NodeServic
 
 // awaitRebalance waits for the rebalance to finish. The wait needs no timeout of its own, because managers apply the
 // service's progress deadline to each move.
-func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts progress.Wait) (err error) {
-	name, start, lastReported := svc.GetSpec().GetName(), time.Now(), ""
-	for {
-		r := svc.GetRebalance()
+func awaitRebalance(ctx context.Context, env *command.Env, services controlpb.ServiceServiceClient, svc *clusterpb.Service, opts progress.Wait) error {
+	const continues = "the rebalance continues in the background"
+	name := svc.GetSpec().GetName()
+	loop := poll.Loop{
+		Period: rebalancePoll, Timeout: opts.Timeout, Interrupted: continues,
+		TimedOut: func(moved string) error {
+			return fmt.Errorf("service %s: %s in %s; %s", name, moved, opts.Timeout, continues)
+		},
+	}
+	if !opts.Quiet {
+		loop.Report = func(moved string) { fmt.Fprintf(env.Err, "%s: %s\n", name, moved) }
+	}
+	return loop.Run(ctx, func(ctx context.Context) (string, bool, error) {
+		current, err := getService(ctx, services, svc.GetId(), 0)
+		r := current.GetRebalance()
 		moved := fmt.Sprintf("%d of %d tasks moved", r.GetMoved(), r.GetPlanned())
 		if r.GetPlanned() == 0 {
 			moved = "no task has a better node"
 		}
-		if moved != lastReported && !opts.Quiet {
-			fmt.Fprintf(env.Err, "%s: %s\n", name, moved)
-			lastReported = moved
+		if r.GetErr() != "" {
+			err = fmt.Errorf("service %s: the rebalance stopped with %s: %s", name, moved, r.GetErr())
 		}
-		switch {
-		case r.GetErr() != "":
-			return fmt.Errorf("service %s: the rebalance stopped with %s: %s", name, moved, r.GetErr())
-		case !rollout.IsRebalancing(svc):
-			return nil
-		case opts.Timeout > 0 && time.Since(start) >= opts.Timeout:
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("service %s: %s in %s; the rebalance continues in the background", name, moved, opts.Timeout)}
-		}
-		if !wait.Sleep(ctx, rebalancePoll) {
-			return ctx.Err()
-		}
-		if svc, err = getService(ctx, services, svc.GetId(), 0); err != nil {
-			return err
-		}
-	}
+		return moved, !rollout.IsRebalancing(current), err
+	})
 }

@@ -69,15 +69,16 @@ func rejectedImages(name string, plan *controlpb.StackPlan) error {
 
 // waitAndSummarize is like wait, and prints what runs where if a deploy has failed.
 func (o *changeOptions) waitAndSummarize(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan) error {
-	deadline := time.Now().Add(o.Timeout)
+	start := time.Now()
 	err := o.wait(ctx, env, name, plan)
 	if err == nil || o.rollback || ctx.Err() != nil || errdefs.IsUnavailable(err) {
 		return err
 	}
-	if o.Timeout == 0 {
-		deadline = time.Now().Add(rollbackLimit)
+	timeout := o.Timeout
+	if timeout == 0 {
+		start, timeout = time.Now(), rollbackLimit
 	}
-	reportHalfway(ctx, env, name, plan, deadline)
+	reportHalfway(ctx, env, name, plan, start, timeout)
 	return err
 }
 

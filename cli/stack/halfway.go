@@ -1,7 +1,9 @@
 package stack
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -10,8 +12,8 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/internal/image/imageupdate"
-	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
@@ -24,6 +26,8 @@ const (
 	rollbackLimit = 15 * time.Minute
 )
 
+var errRollingBack = errors.New("a service is still rolling back")
+
 func getProgress(ctx context.Context, env *command.Env, name string) (*controlpb.GetStackResponse, error) {
 	stacks, err := connect(env)
 	if err != nil {
@@ -32,22 +36,26 @@ func getProgress(ctx context.Context, env *command.Env, name string) (*controlpb
 	return stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: name, Progress: true})
 }
 
-// reportHalfway prints what each service runs after a failed deploy. Until the deadline, it first waits for the rollbacks
-// that the failure has caused. It prints nothing if the managers are too old to report that.
-func reportHalfway(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan, deadline time.Time) {
-	r, err := getProgress(ctx, env, name)
-	for err == nil && slices.ContainsFunc(r.GetProgress(), (*controlpb.RevisionProgress).GetRollingBack) && time.Now().Before(deadline) {
-		if !wait.Sleep(ctx, progressPoll) {
-			return
-		}
-		r, err = getProgress(ctx, env, name)
+// reportHalfway prints what each service runs after a failed deploy. Until the timeout, it first waits for the rollbacks
+// that the failure has caused. It prints nothing after an interrupt, or if the managers are too old to report that.
+func reportHalfway(ctx context.Context, env *command.Env, name string, plan *controlpb.StackPlan, start time.Time, timeout time.Duration) {
+	var r *controlpb.GetStackResponse // the result of the last successful poll
+	err := poll.Loop{
+		Period: progressPoll, Timeout: timeout, Start: start, TimedOut: func(string) error { return errRollingBack },
+	}.Run(ctx, func(ctx context.Context) (string, bool, error) {
+		latest, err := getProgress(ctx, env, name)
+		r = cmp.Or(latest, r)
+		return "", !slices.ContainsFunc(r.GetProgress(), (*controlpb.RevisionProgress).GetRollingBack), err
+	})
+	if err != nil && !errors.Is(err, errRollingBack) {
+		return
 	}
 	isRelevant := isTouched
 	if plan.GetUnchanged() { // the revision may have been complete for months
 		isRelevant = isIncomplete
 	}
 	hasOneService := len(r.GetProgress())+len(removedServices(r)) < 2 // its error has the whole outcome
-	if err != nil || hasOneService || !slices.ContainsFunc(r.GetProgress(), isRelevant) {
+	if hasOneService || !slices.ContainsFunc(r.GetProgress(), isRelevant) {
 		return
 	}
 	isUndone := writeHalfway(env.Err, name, r)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/task/stackplan"
-	"github.com/muster/muster/internal/wait"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -46,23 +46,22 @@ func (o *deployOptions) awaitJobs(ctx context.Context, env *command.Env, name st
 	isAwaited := func(p *controlpb.RevisionProgress) bool {
 		return p.GetRunningJob() && slices.Contains(plan.GetRunningJobs(), p.GetService())
 	}
-	for {
-		if o.Timeout > 0 && time.Since(startedAt) >= o.Timeout {
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
-				"job %s has not ended in %s; the stack was not changed", stackplan.List(plan.GetRunningJobs()), o.Timeout)}
+	isFirst := true // the plan is the first result, so the deploy is never repeated without a delay
+	return poll.Loop{
+		Period: progressPoll, Timeout: o.Timeout, Start: startedAt, Interrupted: "stack " + name + " was not changed",
+		TimedOut: func(string) error {
+			return fmt.Errorf("job %s has not ended in %s; the stack was not changed", stackplan.List(plan.GetRunningJobs()), o.Timeout)
+		},
+	}.Run(ctx, func(ctx context.Context) (string, bool, error) {
+		if isFirst {
+			isFirst = false
+			return "", false, nil
 		}
-		wait.Sleep(ctx, progressPoll)
 		r, err := getProgress(ctx, env, name)
-		switch present := stack.Present(r.GetStack().GetStack()); {
-		case ctx.Err() != nil:
-			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: stack %s was not changed", name)}
-		case err != nil:
-			return err
-		case present.GetNumber() > plan.GetRevision() && !movesImages(present):
-			return fmt.Errorf("stack %s got revision %d while this deploy waited, so this deploy has changed nothing: repeat it if it is the newer one",
+		if present := stack.Present(r.GetStack().GetStack()); present.GetNumber() > plan.GetRevision() && !movesImages(present) {
+			err = fmt.Errorf("stack %s got revision %d while this deploy waited, so this deploy has changed nothing: repeat it if it is the newer one",
 				name, present.GetNumber())
-		case !slices.ContainsFunc(r.GetProgress(), isAwaited):
-			return nil
 		}
-	}
+		return "", !slices.ContainsFunc(r.GetProgress(), isAwaited), err
+	})
 }

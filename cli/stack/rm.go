@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/held"
-	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -110,32 +110,32 @@ func runRemove(ctx context.Context, env *command.Env, names []string, opts remov
 // awaitRemoval waits until a stack and the objects removed with it are gone, and reports the cause
 // of any delay.
 func awaitRemoval(ctx context.Context, env *command.Env, name string, removed []*clusterpb.ObjectRef, start time.Time, timeout time.Duration) error {
-	for lastReported := ""; ; {
+	continues := "the removal of stack " + name + " continues in the background"
+	err := poll.Loop{
+		Period: removePoll, Timeout: timeout, Start: start, Interrupted: continues, ReportDelay: removeNoticeDelay,
+		Report: func(reason string) { line(env.Err, "%s: waiting: %s", name, reason) },
+		TimedOut: func(reason string) error {
+			return fmt.Errorf("stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, reason)
+		},
+	}.Run(ctx, func(ctx context.Context) (string, bool, error) {
 		r, err := getStack(ctx, env, name)
 		reason := cmp.Or(append(r.GetWaiting(), "its tasks are stopping")...)
 		gone := errdefs.IsNotFound(err)
 		if gone {
 			reason, err = pendingVolume(ctx, env, removed)
 		}
-		switch waited := time.Since(start); {
-		case err == nil && reason == "":
-			line(env.Out, "Stack %s is removed.", name)
-			return nil
-		case ctx.Err() != nil:
-			return &command.StatusError{Status: command.ExitInterrupted, Err: fmt.Errorf("interrupted: the removal of stack %s continues in the background", name)}
+		switch {
 		case err != nil:
-			return fmt.Errorf("the removal of stack %s continues in the background, but its progress cannot be checked: %w", name, err)
+			return "", false, fmt.Errorf("%s, but its progress cannot be checked: %w", continues, err)
 		case !gone && !r.GetStack().GetStack().GetRemoving():
-			return fmt.Errorf("stack %s was deployed again while waiting for its removal", name)
-		case timeout > 0 && waited >= timeout:
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf(
-				"stack %s is not removed after %s: %s; the removal continues in the background", name, timeout, reason)}
-		case waited >= removeNoticeDelay && reason != lastReported:
-			lastReported = reason
-			line(env.Err, "%s: waiting: %s", name, reason)
+			return "", false, fmt.Errorf("stack %s was deployed again while waiting for its removal", name)
 		}
-		wait.Sleep(ctx, removePoll)
+		return reason, reason == "", nil
+	})
+	if err == nil {
+		line(env.Out, "Stack %s is removed.", name)
 	}
+	return err
 }
 
 // pendingVolume describes a removed volume that a node has not deleted yet, or returns "" if there is none.

@@ -3,6 +3,7 @@ package swarm
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 
 type caOptions struct {
 	rotate, detach, quiet bool
+	timeout               time.Duration
 	cert, key             []byte
 	settings              settings
 }
@@ -22,7 +24,15 @@ func newCACommand(env *command.Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ca [OPTIONS]",
 		Short: "Show or rotate the root certificate",
-		Args:  command.NoArgs,
+		Long: `Show the root certificate, or rotate it and wait until all connected nodes trust only the new one.
+
+Exit status:
+    0  shown or rotated; with --detach, started
+    1  rejected or failed
+    2  invalid flag, argument or value; nothing was changed
+    5  timed out; the rotation continues in the background
+  130  interrupted; the rotation continues in the background`,
+		Args: command.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := opts.check(cmd.Flags().Changed); err != nil {
 				return err
@@ -36,12 +46,13 @@ func newCACommand(env *command.Env) *cobra.Command {
 	flags.Var(fs, "ca-key", "", "private key of --ca-cert", pemFile(), flags.Into(&opts.key))
 	flags.On(fs, &opts.detach, "detach", "d", "do not wait for the rotation to finish")
 	flags.On(fs, &opts.quiet, "quiet", "q", "suppress progress output")
+	flags.Var(fs, "timeout", "", "maximum time to wait for the rotation; 0 is unlimited", flags.Limit, flags.Into(&opts.timeout))
 	opts.settings.addSigningFlags(fs)
 	return cmd
 }
 
 func (o *caOptions) check(given func(flag string) bool) error {
-	for _, flag := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca"} {
+	for _, flag := range []string{"ca-cert", "ca-key", "cert-expiry", "external-ca", "timeout"} {
 		if given(flag) && !o.rotate {
 			return command.Misusef("--%s requires --rotate", flag)
 		}
@@ -65,8 +76,8 @@ func runCA(ctx context.Context, env *command.Env, opts *caOptions) error {
 		if err := r.start(ctx, opts); err != nil || opts.detach {
 			return err
 		}
-		if err := r.await(ctx, opts.quiet); err != nil {
-			return fmt.Errorf("the rotation continues in the background, and \"muster swarm ca\" shows its progress: %w", err)
+		if err := r.await(ctx, opts.timeout, opts.quiet); err != nil {
+			return err
 		}
 	}
 	c, err := r.read(ctx)

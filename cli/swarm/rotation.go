@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -49,23 +49,26 @@ func (r rotation) start(ctx context.Context, opts *caOptions) error {
 }
 
 // await waits until all connected nodes have stopped trusting the old root.
-func (r rotation) await(ctx context.Context, quiet bool) error {
-	var shown string
-	for {
+func (r rotation) await(ctx context.Context, timeout time.Duration, quiet bool) error {
+	const continues = `the rotation continues in the background, and "muster swarm ca" shows its progress`
+	loop := poll.Loop{
+		Period: rotationPoll, Timeout: timeout, Interrupted: continues,
+		TimedOut: func(status string) error {
+			return fmt.Errorf("the root CA is not rotated after %s: %s; %s", timeout, status, continues)
+		},
+	}
+	if !quiet {
+		loop.Report = func(status string) { fmt.Fprintln(r.env.Err, status) }
+	}
+	err := loop.Run(ctx, func(ctx context.Context) (string, bool, error) {
 		p, err := r.progress(ctx)
 		if err != nil {
-			return err
+			return "", false, fmt.Errorf("%s: %w", continues, err)
 		}
-		if line := p.String(); line != shown && !quiet {
-			fmt.Fprintln(r.env.Err, line)
-			shown = line
-		}
-		if !p.rotating && len(p.behind) == 0 {
-			break
-		}
-		if !wait.Sleep(ctx, rotationPoll) {
-			return context.Cause(ctx)
-		}
+		return p.String(), !p.rotating && len(p.behind) == 0, nil
+	})
+	if err != nil {
+		return err
 	}
 	if !quiet {
 		fmt.Fprintln(r.env.Err, "The join tokens were rotated with the root CA. Take a new backup: earlier backups contain the old root CA.")

@@ -67,7 +67,7 @@ func New(env *command.Env) *cobra.Command {
 	flags.On(fs, &opts.finalize, "finalize", "", "migrate the upgraded cluster to the new state format (irreversible)")
 	flags.Default(flags.Var(fs, "monitor", "", "how long a restarted node must stay healthy", flags.Duration,
 		func(d *durationpb.Duration) { opts.monitor = d.AsDuration() }), "5s")
-	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait for each step on a node", flags.Limit, flags.Into(&opts.timeout)), "15m")
+	flags.Default(flags.Var(fs, "timeout", "", "maximum time to wait for each step on a node; 0 is unlimited", flags.Limit, flags.Into(&opts.timeout)), "15m")
 	return cmd
 }
 
@@ -83,7 +83,7 @@ func (o options) check(set func(string) bool, names []string) error {
 		return command.Misusef("--ssh-user requires --from or --install")
 	case set("release-key") && !set("from"):
 		return command.Misusef("--release-key requires --from")
-	case o.monitor >= o.timeout:
+	case o.timeout > 0 && o.monitor >= o.timeout:
 		return command.Misusef("--monitor %s: must be less than --timeout, which is %s", o.monitor, o.timeout)
 	}
 	return nil

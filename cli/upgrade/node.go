@@ -8,9 +8,9 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/drain"
+	"github.com/muster/muster/cli/internal/poll"
 	"github.com/muster/muster/cli/task"
 	"github.com/muster/muster/client"
-	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -143,25 +143,16 @@ func (u *upgrader) checkUpgraded(ctx context.Context, id string) (instance strin
 // await repeats check until it passes, for at most --timeout. Any error means "not yet", because
 // the daemon that serves the client may itself be restarting, or be locked after its restart.
 func (u *upgrader) await(ctx context.Context, n *clusterpb.Node, check func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, u.timeout)
-	defer cancel()
-	reason, reported, reportedAt := "no response", "", time.Now()
-	for {
-		err := check(ctx)
-		if err == nil {
-			return nil
+	return poll.Loop{
+		Period: pollInterval, Timeout: u.timeout, Interrupted: "the upgrade stops", ReportDelay: progressDelay,
+		Report:   func(reason string) { u.printStatus(n, "waiting: "+reason) },
+		TimedOut: func(reason string) error { return fmt.Errorf("after %s, %s", u.timeout, reason) },
+	}.Run(ctx, func(ctx context.Context) (string, bool, error) {
+		if err := check(ctx); err != nil {
+			return command.Text(err), false, nil
 		}
-		if ctx.Err() == nil && !errors.Is(err, context.DeadlineExceeded) {
-			reason = command.Text(err)
-		}
-		if reason != reported && time.Since(reportedAt) >= progressDelay {
-			u.printStatus(n, "waiting: "+reason)
-			reported, reportedAt = reason, time.Now()
-		}
-		if !wait.Sleep(ctx, pollInterval) {
-			return &command.StatusError{Status: command.ExitTimeout, Err: fmt.Errorf("after %s, %s", u.timeout, reason)}
-		}
-	}
+		return "", true, nil
+	})
 }
 
 func (u *upgrader) printStatus(n *clusterpb.Node, text string) {

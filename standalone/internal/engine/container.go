@@ -44,6 +44,9 @@ type container struct {
 
 	// delay is the last delay of the restart policy.
 	delay time.Duration
+	// removalDelay is the last delay before the retry of a removal, and stopRemoval cancels that retry.
+	removalDelay time.Duration
+	stopRemoval  func()
 	// stopChecks stops the health checks. stopRestart cancels a pending restart. release undoes the call of Demand that
 	// keeps the logger and the resolver running. None of them is nil, and all are idempotent.
 	stopChecks, stopRestart, release func()
@@ -64,7 +67,7 @@ type version struct {
 func newContainer(e *Engine, r record) *container {
 	c := &container{
 		e: e, id: r.state.GetId(), image: r.image, damage: r.damage, files: make(chan struct{}, 1), busy: make(chan struct{}, 1),
-		stopChecks: func() {}, stopRestart: func() {}, release: func() {},
+		stopChecks: func() {}, stopRestart: func() {}, stopRemoval: func() {}, release: func() {},
 	}
 	c.version.Store(&version{state: r.state, replaced: make(chan struct{})})
 	return c

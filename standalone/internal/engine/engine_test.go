@@ -191,6 +191,21 @@ func TestAutoRemovalIsReportedOnlyOnceNothingIsLeft(t *testing.T) {
 	})
 }
 
+func TestFailedRemovalIsRetried(t *testing.T) {
+	run(t, func(r *rig) {
+		id := r.started("web")
+		r.with(func() { r.fail["Remove"] = errdefs.ErrUnavailable })
+		if _, err := r.RemoveContainer(r.Context(), &standalonepb.RemoveContainerRequest{ContainerId: id, Force: true, Volumes: true}); err == nil {
+			r.Error("the removal has succeeded")
+		}
+		time.Sleep(time.Minute)
+		r.expect(id, removing, 137)
+		r.with(func() { clear(r.fail) })
+		time.Sleep(time.Minute)
+		r.expectNothingLeft()
+	})
+}
+
 func TestRemovalBeforeTheFirstStartKeepsVolumes(t *testing.T) {
 	run(t, func(r *rig) {
 		c := r.expect(r.create("web", withAutoRemove), created, 0)

@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"time"
 
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/event"
 )
+
+// The delays between the retries of a failed removal.
+const firstRemovalDelay, maxRemovalDelay = 5 * time.Second, 5 * time.Minute
 
 // remove removes a container at a user's request. With force, it kills the container first.
 func (c *container) remove(ctx context.Context, force, volumes bool) error {
@@ -60,8 +65,20 @@ func (c *container) autoRemove(ctx context.Context) {
 	})
 }
 
-// destroy deletes an inactive container. After an error, the container remains in the state REMOVING, and a removal can
-// be retried. The caller holds c.files and c.busy.
+// retryRemoval repeats a failed removal in the background, because its client may have given up. The caller holds c.busy.
+func (c *container) retryRemoval(ctx context.Context, volumes bool) {
+	c.stopRemoval()
+	c.removalDelay = wait.Double(c.removalDelay, firstRemovalDelay, maxRemovalDelay)
+	delay := c.removalDelay
+	c.stopRemoval = c.e.workers.start(ctx, func(ctx context.Context) {
+		if wait.Sleep(ctx, delay) {
+			_, _ = c.removeInactive(ctx, volumes) // the container's status has the error
+		}
+	})
+}
+
+// destroy deletes an inactive container. After an error, the container remains in the state REMOVING until a retry
+// succeeds. The caller holds c.files and c.busy.
 func (c *container) destroy(ctx context.Context, volumes bool) error {
 	e, s := c.e, c.edit()
 	s.State, s.Status.Err = removing, ""
@@ -70,6 +87,7 @@ func (c *container) destroy(ctx context.Context, volumes bool) error {
 		s = c.edit()
 		s.Status.Err = err.Error()
 		c.publish(version{state: s})
+		c.retryRemoval(ctx, volumes)
 		return fmt.Errorf("cannot remove container %q: %w", s.GetName(), err)
 	}
 	anonymous := anonymousVolumes(s)

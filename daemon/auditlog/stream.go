@@ -2,6 +2,7 @@ package auditlog
 
 import (
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/manager/forward"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/id"
@@ -16,7 +18,7 @@ import (
 )
 
 const (
-	// maxExitSize is an upper bound on the size of a session's last message, in bytes.
+	// maxExitSize is an upper bound on the size of a session's first and last message, in bytes.
 	maxExitSize = 1 << 10
 	// requestTimeout is how long a rejection is delayed to wait for the request message.
 	requestTimeout = 100 * time.Millisecond
@@ -66,6 +68,7 @@ type stream struct {
 	recvCalled bool   // RecvMsg was called
 	ended      bool
 	first      []byte // the request; nil until received
+	program    string // of a one-off task, as its node has reported it
 	last       []byte // the latest response of a session, if it may contain the exit code
 }
 
@@ -100,16 +103,24 @@ func (s *stream) RecvMsg(m any) error {
 
 // SendMsg implements grpc.ServerStream.
 func (s *stream) SendMsg(m any) error {
+	if s.isSession() {
+		s.observe(wireBytes(m, maxExitSize))
+	}
 	if s.startsOnSend {
 		s.start()
 	}
-	if s.isSession() {
-		last := wireBytes(m, maxExitSize)
-		s.mu.Lock()
-		s.last = last
-		s.mu.Unlock()
-	}
 	return s.ServerStream.SendMsg(m)
+}
+
+// observe keeps a session's latest response, and the program in its first one.
+func (s *stream) observe(response []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.last = response
+	var r insidepb.OpenSessionResponse
+	if s.id == "" && proto.Unmarshal(response, &r) == nil {
+		s.program = r.GetProgram()
+	}
 }
 
 // start records, once, that the stream has started.
@@ -133,7 +144,7 @@ func (s *stream) end(err error) outcome {
 // request returns a function that decodes the request. Like exitCode, it requires s.mu to be held. The returned
 // function may be called without the lock.
 func (s *stream) request() func() proto.Message {
-	first, unread := s.first, !s.recvCalled && s.ended && isKnown(call.From(s.Context()))
+	first, program, unread := s.first, s.program, !s.recvCalled && s.ended && isKnown(call.From(s.Context()))
 	return func() proto.Message {
 		m := newRequest(s.method)
 		if m != nil && unread {
@@ -142,7 +153,16 @@ func (s *stream) request() func() proto.Message {
 		if m == nil || proto.Unmarshal(first, m) != nil {
 			return nil
 		}
+		nameProgram(m, program)
 		return m
+	}
+}
+
+// nameProgram replaces the placeholder in the request of a one-off task's session. A node cannot rename any other program.
+func nameProgram(request proto.Message, program string) {
+	open, _ := request.(*insidepb.OpenSessionRequest)
+	if c := open.GetStart().GetExec().GetCommand(); program != "" && slices.Equal(c.GetArgs(), []string{oneoff.Command}) {
+		c.Args = []string{program}
 	}
 }
 

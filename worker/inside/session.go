@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/proto/call"
 	"github.com/muster/muster/proto/event"
@@ -88,6 +90,10 @@ func (s *session) open(ctx context.Context) (_ <-chan error, err error) {
 	opened := &insidepb.OpenSessionResponse{Kind: &insidepb.OpenSessionResponse_SessionId{SessionId: s.id}}
 	if command, ok := s.process.(interface{ Pid() uint32 }); ok {
 		opened.Pid = command.Pid()
+	}
+	isOneOff := slices.Equal(s.start.GetExec().GetCommand().GetArgs(), []string{oneoff.Command})
+	if command, ok := s.process.(interface{ Program() string }); ok && isOneOff {
+		opened.Program = text.Clean(command.Program(), maxReason)
 	}
 	s.out.send(opened)
 	done := make(chan error, 1)

@@ -101,7 +101,7 @@ func (in containerAccess) exec(ctx context.Context, execID string, start *inside
 		defer trimRuntimeLog(id, pid)
 	}
 	return in.x.startSession(ctx, session.Config{
-		Ref: in.ref(id, execID), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
+		Ref: in.ref(id, execID), Executable: cmp.Or(p.Args...), TTY: p.Terminal, Stdin: start.GetStdin(), Detached: start.GetExec().GetDetached(),
 		Dir: filepath.Join(execDir(in.x.cfg.RunDir, id), execID), // staleExecs scans this directory
 		Create: func(ctx context.Context, io session.Stdio) error {
 			_, err := in.x.tasks().Exec(ctx, &tasks.ExecProcessRequest{

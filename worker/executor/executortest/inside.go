@@ -109,6 +109,7 @@ func (in Inside) Open(_ context.Context, _ string, start *insidepb.Start, _ func
 		args = p.args
 	}
 	program, rest, _ := strings.Cut(strings.Join(args, " "), " ")
+	s.program = program
 	switch path.Base(program) {
 	case ".", "sh":
 		if strings.HasPrefix(rest, "-c echo") || strings.HasPrefix(rest, "-c exit") {
@@ -128,10 +129,14 @@ type shell struct {
 	*io.PipeWriter
 	in         *io.PipeReader
 	host, line string
+	program    string
 	tty        bool
 	size       atomic.Pointer[insidepb.Size]
 	code       atomic.Int32
 }
+
+// Program returns the first word of the command.
+func (s *shell) Program() string { return s.program }
 
 func (s *shell) CloseStdin(context.Context) error { return s.PipeWriter.Close() }
 

@@ -27,6 +27,8 @@ const hangUpGrace = 2 * time.Second
 // Config describes a command to start.
 type Config struct {
 	Ref
+	// Executable is the first word of the command.
+	Executable string
 	// Dir is created for the command's pipes and removed with them.
 	Dir string
 	// A Detached command has no input or output and keeps running when the client disconnects.
@@ -110,6 +112,9 @@ func classify(err error) error {
 
 // Pid returns the command's PID on the node.
 func (c *command) Pid() uint32 { return uint32(c.pid) }
+
+// Program returns the first word of the command.
+func (c *command) Program() string { return c.Executable }
 
 // CloseStdin implements executor.Process.
 func (c *command) CloseStdin(ctx context.Context) error {

@@ -65,7 +65,7 @@ func (s *Scope) serviceRequest(p access.Permission, request proto.Message) error
 		if svc, ok := s.st.ServiceByName(r.GetSpec().GetName()); ok {
 			return s.check(p, serviceObject(svc))
 		}
-		return access.CheckNew(s.user, p, access.ObjectOf(event.Service, r.GetSpec()))
+		return access.CheckNew(s.user, p, serviceObject(&clusterpb.Service{Spec: r.GetSpec()}))
 	case *controlpb.SubscribeLogsRequest:
 		if err := cmp.Or(id.Few("services", r.GetServiceIds()), id.Few("tasks", r.GetTaskIds())); err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/api/lookup"
 	volumeapi "github.com/muster/muster/manager/api/volume"
@@ -185,8 +186,13 @@ func (s *Scope) volume(p access.Permission, name string) error {
 	return cmp.Or(s.adminOnly(volumeObject(v.GetSpec()), privilege.OfVolume(s.st, name)), s.checkStandalone(name), s.checkSharing(name))
 }
 
+// serviceObject gives a one-off job the name of its source. The job has the source's labels too, so the same scopes cover it.
 func serviceObject(svc *clusterpb.Service) access.Object {
-	return access.ObjectOf(event.Service, svc.GetSpec())
+	o := access.ObjectOf(event.Service, svc.GetSpec())
+	if source := oneoff.Source(svc.GetSpec()); source != "" && source == oneoff.Stem(o.Name) {
+		o.Name = source
+	}
+	return o
 }
 
 func networkObject(n *clusterpb.Network) access.Object {

@@ -17,7 +17,7 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	var unresolved []string
 	w, err := s.write(ctx, true, func(st *state.State) (*raftpb.Change, error) {
 		if oneoff.Source(r.GetSpec()) != "" {
-			return createOneOff(st, r.GetSpec())
+			return createOneOff(ctx, st, r.GetSpec())
 		}
 		want := proto.CloneOf(r.GetSpec())
 		if err := Settle(st, nil, want); err != nil {

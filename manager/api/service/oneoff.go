@@ -2,11 +2,13 @@ package service
 
 import (
 	"cmp"
+	"context"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -16,6 +18,7 @@ import (
 	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/internal/volume/policy/snapshothook"
 	"github.com/muster/muster/manager/api/lookup"
+	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/internal/volume/split"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/id"
@@ -32,7 +35,7 @@ const oneOffTTL, oneOffTimeout = 30 * time.Second, 7 * 24 * time.Hour
 
 // createOneOff returns the change that creates a one-off job. The request supplies only the name, the source and the
 // command. See internal/task/oneoff/DESIGN.md.
-func createOneOff(st *state.State, request *clusterpb.ServiceSpec) (*raftpb.Change, error) {
+func createOneOff(ctx context.Context, st *state.State, request *clusterpb.ServiceSpec) (*raftpb.Change, error) {
 	source, err := lookup.Service(st, oneoff.Source(request))
 	if err != nil {
 		return nil, err
@@ -44,14 +47,23 @@ func createOneOff(st *state.State, request *clusterpb.ServiceSpec) (*raftpb.Chan
 	if node := dataNode(st, source); node != "" {
 		want.Task.Placement.Constraints = append(want.Task.Placement.Constraints, "node.id=="+node)
 	}
-	if err := cmp.Or(checkOneOffSource(st, source), SettleWithFiles(st, nil, source.GetFiles(), want)); err != nil {
-		return nil, err
+	obstacle := checkOneOffSource(st, source)
+	if err := SettleWithFiles(st, nil, source.GetFiles(), want); err != nil {
+		return nil, cmp.Or(obstacle, err)
 	}
 	main := pod.Main(want.GetTask())
 	want.Labels, main.Labels = oneOffLabels(want.GetLabels(), name), oneOffLabels(main.GetLabels(), name)
 	want.Labels[oneoff.StorageLabel] = strings.Join(spec.SingleWriterStorage(source.GetSpec()), "\n")
 	main.Command = slices.Concat([]string{oneoff.Command}, main.GetCommand())
-	return state.PutService(&raftpb.PutService{Id: id.New(), Spec: want, Images: source.GetImages(), Files: source.GetFiles()}), nil
+	change := state.PutService(&raftpb.PutService{Id: id.New(), Spec: want, Images: source.GetImages(), Files: source.GetFiles()})
+	if obstacle == nil {
+		return change, nil
+	}
+	// The remedy of an obstacle can stop the service, and is useless to a caller who would be denied afterwards.
+	if _, err := once.DryRun(ctx, st, func(*state.State) (*raftpb.Change, error) { return change, nil }); errdefs.IsPermissionDenied(err) {
+		return nil, err
+	}
+	return nil, obstacle
 }
 
 // checkOneOffSource rejects a service that cannot have a one-off task now.

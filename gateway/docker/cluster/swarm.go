@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/api/types/swarm"
@@ -22,6 +24,10 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 	}
 	worker, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
 	if errdefs.IsPermissionDenied(err) { // only admins may read the join tokens
+		// Docker's CLI reads them with this request alone, and would print an empty token and succeed.
+		if strings.HasPrefix(c.Request.UserAgent(), "Docker-Client/") {
+			return fmt.Errorf(`cannot show the join tokens: %w; for the root certificate alone, run "muster swarm ca"`, err)
+		}
 		return c.JSON(http.StatusOK, swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(r.GetCluster())})
 	}
 	if err != nil {

@@ -307,6 +307,16 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 				t.Errorf("%s: want %q and no %q in %s", tt.path, tt.has, tt.omits, body)
 			}
 		}
+		joinToken, _ := http.NewRequest(http.MethodGet, "https://m1/swarm", nil)
+		joinToken.Header.Set("User-Agent", "Docker-Client/28.0.0 (linux)")
+		denied, err := bob.RoundTrip(joinToken)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer denied.Body.Close()
+		if denied.StatusCode != http.StatusForbidden {
+			t.Errorf("Docker's CLI got status %d without the join tokens, want 403", denied.StatusCode)
+		}
 		if status := removeWorker(bob); status != http.StatusForbidden {
 			t.Errorf("a deployer got status %d, want 403", status)
 		}

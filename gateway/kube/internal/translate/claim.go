@@ -107,7 +107,8 @@ func checkClaim(inv *binding.Inventory, claim *corev1.PersistentVolumeClaim, pat
 	case !inv.HasProvisioner(claim) && claim.Annotations[reclaimAnnotation] == kubename.Retain:
 	case !inv.HasProvisioner(claim):
 		r.Warn(path.Child("storageClassName"), "ignored: the volume is a directory on a node's disk, and its data is deleted with the claim; "+
-			"to keep it, create the StorageClass with provisioner rancher.io/local-path and reclaimPolicy Retain")
+			"to keep it, create the StorageClass with provisioner rancher.io/local-path and reclaimPolicy Retain; "+
+			`a PersistentVolume can replace it only before its first pod starts, whereas a claim of the class "manual" waits for one`)
 	}
 	if binding.IsShared(claim) {
 		r.Warn(path.Child("accessModes"), "all pods that mount the claim run on one node; to share files between nodes, use an nfs volume")

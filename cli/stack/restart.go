@@ -47,9 +47,7 @@ func runRestart(ctx context.Context, env *command.Env, name string, named []stri
 	if err != nil {
 		return err
 	}
-	for _, warning := range r.GetWarnings() {
-		warn(env, []string{compose.WithKeys(warning)})
-	}
+	warn(env, compose.Warnings(r.GetWarnings(), r.GetWarningDetails(), nil))
 	var restarted []progress.Target
 	for _, v := range r.GetServices() {
 		fmt.Fprintln(env.Out, v.GetService().GetSpec().GetName())

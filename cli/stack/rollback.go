@@ -43,9 +43,7 @@ func runRollback(ctx context.Context, env *command.Env, name string, to uint64, 
 	if err != nil {
 		return err
 	}
-	for i, warning := range r.GetPlan().GetWarnings() {
-		r.Plan.Warnings[i] = compose.WithKeys(warning)
-	}
+	r.Plan.Warnings = compose.Warnings(r.GetPlan().GetWarnings(), r.GetPlan().GetWarningDetails(), nil)
 	line(env.Out, "Rollback to revision %d:", r.GetTo())
 	return opts.reportAndWait(ctx, env, name, r.GetPlan())
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/goldentest"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
 // TestLoad unpacks each archive in testdata/load and loads it with each set of options listed in the archive's
@@ -100,6 +102,23 @@ func TestWithKeys(t *testing.T) {
 		if got := compose.WithKeys(message); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	const prose, older = "volume /data/--update-order is shared: use ", "use --rollback-order stop-first"
+	described := &controlpb.Warning{
+		Subject: &clusterpb.ObjectRef{Kind: clusterpb.ObjectRef_KIND_SERVICE, Name: "s_db"}, Field: "update.order", Text: prose + "--update-order",
+		Parts: []*controlpb.WarningPart{{Text: prose}, {Text: "--update-order", Field: "update.order"}},
+	}
+	o := fromText(t.TempDir(), "services:\n  db:\n    image: db\n    deploy:\n      update_config: {order: start-first}\n")
+	o.Name = "s"
+	got := compose.Warnings([]string{described.GetText(), older}, []*controlpb.Warning{described}, must(compose.Load(t.Context(), o)))
+	if !strings.HasPrefix(got[0], prose+"deploy.update_config.order (") || !strings.HasSuffix(got[0], ":5: services.db.deploy.update_config.order)") {
+		t.Errorf("got %q, want the user's path unchanged, and the key with its position", got[0])
+	}
+	if want := "use deploy.rollback_config.order stop-first"; got[1] != want {
+		t.Errorf("a warning without details is %q, want %q", got[1], want)
 	}
 }
 

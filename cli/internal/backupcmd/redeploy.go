@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/progress"
 	"github.com/muster/muster/client/converge"
+	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/errtext"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/spec"
@@ -163,10 +164,10 @@ func (t *transfer) printUndo(restored []*controlpb.RestoreView, commands []strin
 
 // awaitStack waits for the services that a deploy has created or changed. Their dependencies include the jobs that matter.
 func (t *transfer) awaitStack(ctx context.Context, plan *controlpb.StackPlan) error {
-	for _, warning := range plan.GetWarnings() {
-		if !slices.Contains(plan.GetToConfirm(), warning) { // those assume that the data predates the deploy, as for a changed password
-			t.env.Warn(command.Printable(warning))
-		}
+	// The warnings to confirm assume that the data predates the deploy, as for a changed password.
+	relevant := slices.DeleteFunc(slices.Clone(plan.GetWarnings()), func(w string) bool { return slices.Contains(plan.GetToConfirm(), w) })
+	for _, warning := range compose.Warnings(relevant, plan.GetWarningDetails(), nil) {
+		t.env.Warn(command.Printable(warning))
 	}
 	resp, err := t.stacks.GetStack(ctx, &controlpb.GetStackRequest{Stack: t.into})
 	if err != nil {

@@ -44,7 +44,7 @@ func (a *api) create(ctx context.Context, c *rest.Call) error {
 	if err != nil {
 		return clash.As(http.StatusBadRequest, err)
 	}
-	return c.JSON(http.StatusCreated, swarm.ServiceCreateResponse{ID: r.GetService().GetId(), Warnings: c.Warnings(append(warnings, r.GetWarnings()...)...)})
+	return c.JSON(http.StatusCreated, swarm.ServiceCreateResponse{ID: r.GetService().GetId(), Warnings: c.Warnings(append(warnings, settingNames.Warnings(r)...)...)})
 }
 
 func (a *api) update(ctx context.Context, c *rest.Call) error {
@@ -103,7 +103,7 @@ func (a *api) change(ctx context.Context, c *rest.Call, old *clusterpb.Service) 
 	if r.GetService().GetRepeatedSpec() { // as in Docker, an update without changes resumes a failed rollout
 		_, err = redeploy.Retry(ctx, a.services, r.GetService())
 	}
-	return append(warnings, r.GetWarnings()...), err
+	return append(warnings, settingNames.Warnings(r)...), err
 }
 
 // rollBack reverts to PreviousSpec, so a second rollback undoes the first, as in Docker. The API
@@ -120,5 +120,5 @@ func (a *api) rollBack(ctx context.Context, old *clusterpb.Service) (warnings []
 		warnings = []string{`the last update only restarted the tasks, so the version stays the same; "muster service rollback" skips restarts`}
 	}
 	r, err := a.services.RollbackService(ctx, &controlpb.RollbackServiceRequest{Service: old.GetId(), Version: old.GetVersion(), To: previous.GetNumber()})
-	return append(warnings, r.GetWarnings()...), err
+	return append(warnings, settingNames.Warnings(r)...), err
 }

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/task/oneoff"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/id"
@@ -37,5 +38,6 @@ func (s *Server) CreateService(ctx context.Context, r *controlpb.CreateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.CreateServiceResponse{Service: w.service, Warnings: append(unresolved, w.warnings...)}, nil
+	all := s.warnings(ctx, w, unresolved...)
+	return &controlpb.CreateServiceResponse{Service: w.service, Warnings: warning.Texts(all), WarningDetails: all}, nil
 }

@@ -57,16 +57,6 @@ func withAddedFiles(st *state.State, svc *clusterpb.Service, added []*clusterpb.
 	return files
 }
 
-// removedFileWarnings reports the removed secrets and configs that a rollback returns to.
-func removedFileWarnings(st *state.State, restored []*clusterpb.ResolvedFile) (warnings []string) {
-	for _, r := range restored {
-		if state.FileRecord(st, r.GetFileId()).GetRemoved() {
-			warnings = append(warnings, file.Name(r)+" was removed: the service gets its former content until an update replaces it")
-		}
-	}
-	return warnings
-}
-
 // checkMountsInside rejects mounts inside a secret or config that is a single file and not a directory tree. Before
 // state format 3 it also rejects mounts inside a tree, because the cluster may have older nodes that do not create
 // mount points in trees.

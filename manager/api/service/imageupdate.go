@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/release"
@@ -54,7 +55,8 @@ func (s *Server) updateImages(ctx context.Context, ref string, retry bool) (*con
 	if err != nil {
 		return nil, err
 	}
-	resp := &controlpb.ControlRolloutResponse{Service: w.service, Warnings: w.warnings}
+	all := s.warnings(ctx, w)
+	resp := &controlpb.ControlRolloutResponse{Service: w.service, Warnings: warning.Texts(all), WarningDetails: all}
 	for _, other := range others {
 		resp.Others = append(resp.Others, credential.Redact(other))
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/api/warning"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -32,7 +33,8 @@ func (s *Server) ControlRollout(ctx context.Context, r *controlpb.ControlRollout
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.ControlRolloutResponse{Service: w.service, Warnings: w.warnings}, nil
+	all := s.warnings(ctx, w)
+	return &controlpb.ControlRolloutResponse{Service: w.service, Warnings: warning.Texts(all), WarningDetails: all}, nil
 }
 
 // restart replaces all tasks without changing the spec.

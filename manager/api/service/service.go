@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/authz"
@@ -90,13 +91,14 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.RemoveServiceResponse{Id: id, Warnings: review.Warnings(admit.Command)}, nil
+	all := review.Warnings(admit.Command)
+	return &controlpb.RemoveServiceResponse{Id: id, Warnings: warning.Texts(all), WarningDetails: all}, nil
 }
 
-// written is the service that a write has produced, with the write's warnings.
+// written is the service that a write has produced, with the write's review.
 type written struct {
-	service  *clusterpb.Service
-	warnings []string
+	service *clusterpb.Service
+	review  admit.Result
 }
 
 // write performs a write of one service.
@@ -117,15 +119,17 @@ func (s *Server) perform(ctx context.Context, w once.Write[*clusterpb.Service]) 
 		}
 		*w.Review = admit.Written(s.Store.State(), old, svc)
 	}
-	return written{svc, s.warnings(ctx, *w.Review)}, nil
+	return written{svc, *w.Review}, nil
 }
 
-func (s *Server) warnings(ctx context.Context, review admit.Result) []string {
-	warnings, checks := review.Warnings(admit.Command), probe.Checks{Listeners: s.Listeners, Findings: s.Findings.Warnings}
-	for _, svc := range review.Services {
-		warnings = append(warnings, checks.Warnings(ctx, review.After, review.Services, svc.New)...)
+// warnings returns the warnings of a write. unresolved are those about its failed image lookups.
+func (s *Server) warnings(ctx context.Context, w written, unresolved ...string) []*controlpb.Warning {
+	all := append(warning.Coded("image-lookup", unresolved), w.review.Warnings(admit.Command)...)
+	checks := probe.Checks{Listeners: s.Listeners, Findings: s.Findings.Warnings}
+	for _, svc := range w.review.Services {
+		all = append(all, checks.Warnings(ctx, w.review.After, w.review.Services, svc.New)...)
 	}
-	return warnings
+	return all
 }
 
 // lookUpRedacted looks up a service and redacts the credentials that only nodes may see.

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/containerd/errdefs"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/image/logins"
 	"github.com/muster/muster/internal/task/oneoff"
@@ -18,7 +18,6 @@ import (
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/authz"
 	"github.com/muster/muster/manager/internal/admit"
-	"github.com/muster/muster/manager/internal/release"
 	"github.com/muster/muster/proto/autoscale"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -53,7 +52,8 @@ func (s *Server) UpdateService(ctx context.Context, r *controlpb.UpdateServiceRe
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.UpdateServiceResponse{Service: w.service, Plan: slots, Warnings: append(unresolved, w.warnings...)}, nil
+	all := s.warnings(ctx, w, unresolved...)
+	return &controlpb.UpdateServiceResponse{Service: w.service, Plan: slots, Warnings: warning.Texts(all), WarningDetails: all}, nil
 }
 
 // plan returns the service after an update, and the update's effect on each slot.
@@ -65,7 +65,7 @@ func (s *Server) plan(ctx context.Context, ref string, decide func(*state.State)
 	}
 	svc, _ := lookup.Service(st, ref) // cannot fail: decide has already found the service
 	next, _ := after.Service(svc.GetId())
-	return written{credential.Redact(next), s.warnings(ctx, review)}, s.Preview(st, svc, next), nil
+	return written{credential.Redact(next), review}, s.Preview(st, svc, next), nil
 }
 
 // next returns the current service, and the change that replaces its spec.
@@ -164,32 +164,29 @@ func (s *Server) ScaleService(ctx context.Context, r *controlpb.ScaleServiceRequ
 	if err != nil {
 		return nil, err
 	}
-	return &controlpb.ScaleServiceResponse{Service: w.service, Warnings: w.warnings}, nil
+	all := s.warnings(ctx, w)
+	return &controlpb.ScaleServiceResponse{Service: w.service, Warnings: warning.Texts(all), WarningDetails: all}, nil
 }
 
 // RollbackService restores an earlier spec. By default, it restores the latest fully rolled out spec of an earlier
 // version.
 func (s *Server) RollbackService(ctx context.Context, r *controlpb.RollbackServiceRequest) (*controlpb.RollbackServiceResponse, error) {
-	resp := &controlpb.RollbackServiceResponse{}
-	w, err := s.edit(ctx, r.GetService(), r.GetVersion(), func(svc *clusterpb.Service, next *raftpb.PutService) error {
-		earlier, err := undo.Target(svc, r.GetTo())
-		if err != nil {
+	var earlier *clusterpb.SpecRecord // stays nil for a repeated request
+	w, err := s.edit(ctx, r.GetService(), r.GetVersion(), func(svc *clusterpb.Service, next *raftpb.PutService) (err error) {
+		if earlier, err = undo.Target(svc, r.GetTo()); err != nil {
 			return err
 		}
 		next.Spec, next.Images, next.Restarts, next.Files = undo.Spec(svc, earlier), earlier.GetImages(), earlier.GetRestarts(), earlier.GetFiles()
-		resp.To = earlier.GetNumber()
-		resp.Warnings = undo.ServiceWarnings(svc, earlier, slices.Collect(s.Store.State().Services()))
-		resp.Warnings = append(resp.GetWarnings(), release.ServiceRollbackWarnings(s.Store.State(), svc, earlier)...)
-		resp.Warnings = append(resp.GetWarnings(), removedFileWarnings(s.Store.State(), earlier.GetFiles())...)
-		next.Rollback, next.Message = true, fmt.Sprintf("rollback to number %d requested by the user", resp.GetTo())
-		resp.Warnings = append(resp.GetWarnings(), takeGroupAlong(ctx, s.Store.State(), svc, next)...)
+		next.Rollback, next.Message = true, fmt.Sprintf("rollback to number %d requested by the user", earlier.GetNumber())
+		takeGroupAlong(ctx, s.Store.State(), svc, next)
 		return CheckRollback(ctx, s.Images, s.Store.State(), next)
 	})
 	if err != nil {
 		return nil, err
 	}
-	resp.Service, resp.Warnings = w.service, append(resp.Warnings, w.warnings...)
-	return resp, nil
+	w.review.Restored = map[string]*clusterpb.SpecRecord{w.service.GetId(): earlier}
+	all := s.warnings(ctx, w)
+	return &controlpb.RollbackServiceResponse{Service: w.service, To: earlier.GetNumber(), Warnings: warning.Texts(all), WarningDetails: all}, nil
 }
 
 // edit changes a service if it has the version that the caller has seen. If the "seen" argument is 0, any version

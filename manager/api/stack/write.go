@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/task/undo"
 	"github.com/muster/muster/manager/api/once"
@@ -86,7 +87,8 @@ func (s *Server) RestartStack(ctx context.Context, r *controlpb.RestartStackRequ
 		},
 		Answer: func(st *state.State, _ string) (*controlpb.RestartStackResponse, error) {
 			services := s.views(st, plan.Restarted(st, r.GetStack(), r.GetServices()))
-			return &controlpb.RestartStackResponse{Services: services, Warnings: review.Warnings(admit.Compose)}, nil
+			all := review.Warnings(admit.Compose)
+			return &controlpb.RestartStackResponse{Services: services, Warnings: warning.Texts(all), WarningDetails: all}, nil
 		},
 	}.Do(ctx, s.Store)
 }
@@ -138,7 +140,8 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 	addWarnings := func(st *state.State) {
 		checks := probe.Checks{Listeners: s.Listeners, Findings: s.Findings.Warnings}
 		probed := checks.Warnings(ctx, st, review.Services, state.StackServices(st, name)...)
-		p.Report.Warnings = slices.Concat(p.Report.GetWarnings(), review.Warnings(admit.Compose), probed)
+		p.Report.WarningDetails = append(review.Warnings(admit.Compose), probed...)
+		p.Report.Warnings = slices.Concat(p.Report.GetWarnings(), warning.Texts(p.Report.GetWarningDetails()))
 		p.Report.ToConfirm = append(p.Report.ToConfirm, review.ToConfirm()...)
 	}
 	w := once.Write[*controlpb.StackPlan]{

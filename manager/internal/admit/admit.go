@@ -6,9 +6,12 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/errtext"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -23,7 +26,7 @@ const (
 	Reject                 // an error
 )
 
-// Origin is the interface that makes a change. It selects the rules and their wording.
+// Origin is the interface that makes a change. It selects the rules.
 type Origin int
 
 // The origins. A rule has a set of them.
@@ -48,7 +51,9 @@ type Objection struct {
 	Code    Code
 	Subject Subject
 	Level   Level
-	Text    string
+	// Field is the setting of the subject that causes the objection. It is empty if no single setting does.
+	Field warning.Field
+	Text  warning.Text
 
 	err error // of a rejection
 }
@@ -65,6 +70,9 @@ type Result struct {
 	// Services are the services that the change writes, and those that get new content of a stack's secret or config.
 	Services []Service
 	Removed  []*clusterpb.Service
+	// Restored has the history's record that a user's rollback restores, by service ID. The handler sets it, because
+	// several records can have the restored spec.
+	Restored map[string]*clusterpb.SpecRecord
 
 	origin Origin
 }
@@ -122,8 +130,8 @@ func (r Result) Rejection() error {
 	return nil
 }
 
-// Warnings returns the texts of the objections that do not reject the change, ordered by subject.
-func (r Result) Warnings(origin Origin, except ...Code) (warnings []string) {
+// Warnings returns the objections that do not reject the change, ordered by subject.
+func (r Result) Warnings(origin Origin, except ...Code) (warnings []*controlpb.Warning) {
 	if r.After == nil {
 		return nil
 	}
@@ -133,10 +141,18 @@ func (r Result) Warnings(origin Origin, except ...Code) (warnings []string) {
 	})
 	for _, o := range all {
 		if !slices.Contains(except, o.Code) {
-			warnings = append(warnings, o.Text)
+			warnings = append(warnings, o.asWarning())
 		}
 	}
 	return warnings
+}
+
+func (o Objection) asWarning() *controlpb.Warning {
+	subject := &clusterpb.ObjectRef{Kind: stack.Service, Name: o.Subject.Name}
+	if o.Subject.Kind == state.KindVolume {
+		subject.Kind = stack.Volume
+	}
+	return &controlpb.Warning{Code: string(o.Code), Subject: subject, Field: string(o.Field), Text: o.Text.String(), Parts: o.Text.Parts()}
 }
 
 // Unattended admits a change whose warnings nobody would read. It returns FailedPrecondition if a rule rejects the
@@ -161,6 +177,7 @@ func (r Result) objections(origin Origin, levels ...Level) (all []Objection) {
 		}
 		for _, o := range entry.check(r) {
 			o.Code, o.Level = entry.code, entry.level
+			o.Field = cmp.Or(o.Field, entry.field)
 			all = append(all, o)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/image/imageupdate"
 	"github.com/muster/muster/internal/volume/anonymous"
@@ -60,16 +61,16 @@ func unreportedDataWarnings(s Service) (warnings []string) {
 
 // imageVolumeWarnings warns about image volumes that are deleted with their tasks. It omits problems
 // that existed before the write, and jobs, which often use only the client of a database's image.
-func imageVolumeWarnings(_ *state.State, old, svc *clusterpb.Service) (warnings []string) {
-	if spec.IsJob(svc.GetSpec()) {
+func imageVolumeWarnings(_ Result, s Service) []Objection {
+	if spec.IsJob(s.New.GetSpec()) {
 		return nil
 	}
-	added := newImageVolumes(old, svc)
+	added := newImageVolumes(s.Old, s.New)
 	if len(added) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("data written to the image's %s is lost with each update, "+
-		"reboot or move of a task: keep it with --keep-image-volumes or a mount", volumesAt(added))}
+	loss := warning.Textf("data written to the image's %s is lost with each update, reboot or move of a task: ", volumesAt(added))
+	return []Objection{{Text: loss.With("keep it with {} or a mount", warning.KeepImageVolumes)}}
 }
 
 // volumesAt names the volumes at some targets: "volume /a", or "volumes /a, /b".

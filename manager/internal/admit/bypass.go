@@ -9,11 +9,13 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // bypassWarnings warns about each published port that lets clients reach the tasks of a route without its login or its
 // allow list.
-func bypassWarnings(s *clusterpb.ServiceSpec) (warnings []string) {
+func bypassWarnings(_ *state.State, _, svc *clusterpb.Service) (warnings []string) {
+	s := svc.GetSpec()
 	for _, p := range s.GetPorts() {
 		i := slices.IndexFunc(s.GetRoutes(), func(r *clusterpb.Route) bool {
 			return r.GetPort() == p.GetTarget() && bypass.Restriction(r, p.GetAllow()) != ""

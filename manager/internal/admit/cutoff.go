@@ -15,7 +15,7 @@ import (
 // usually the effect of a forgotten file or flag.
 func (r Result) ToConfirm() (warnings []string) {
 	for _, o := range slices.Concat(lastRoutes(r), perService(movedMountWarnings)(r), perService(passwordWarnings)(r)) {
-		warnings = append(warnings, o.Text)
+		warnings = append(warnings, o.Text.String())
 	}
 	return warnings
 }

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/volume/lease"
 	"github.com/muster/muster/manager/internal/claims"
 	"github.com/muster/muster/manager/internal/volume/standby"
@@ -18,7 +19,7 @@ import (
 
 // fallbackWarnings reviews the spec that a failed update returns to. Usually that is the spec before the update, which
 // needs no review. After an unfinished or failed rollout, it is an older one.
-func fallbackWarnings(r Result, s Service) (warnings []string) {
+func fallbackWarnings(r Result, s Service) (all []Objection) {
 	config := rollout.Config(s.New)
 	rollsBack := config.GetFailureAction() == clusterpb.UpdateConfig_FAILURE_ACTION_ROLLBACK || config.GetCanary() > 0
 	if !s.replacesTasks() || !rollsBack || claims.Fallback(s.New) == nil {
@@ -40,12 +41,13 @@ func fallbackWarnings(r Result, s Service) (warnings []string) {
 	back := Result{Change: change, Before: r.Before, After: after, Services: []Service{{s.Old, restored}}}
 	known := r.objections(r.origin, RisksData)
 	for _, o := range back.objections(r.origin, RisksData) {
-		if !slices.Contains(known, o) {
-			warnings = append(warnings, fmt.Sprintf("if the update of service %s fails, it rolls back to number %d: %s",
-				s.New.GetSpec().GetName(), target.GetNumber(), o.Text))
+		isSame := func(other Objection) bool { return other.Subject == o.Subject && slices.Equal(other.Text, o.Text) }
+		if !slices.ContainsFunc(known, isSame) {
+			condition := warning.Textf("if the update of service %s fails, it rolls back to number %d: ", s.New.GetSpec().GetName(), target.GetNumber())
+			all = append(all, Objection{Text: append(condition, o.Text...)})
 		}
 	}
-	return warnings
+	return all
 }
 
 // fallbackFenceWarnings explains why the standby controller orders no lease during a rollout.

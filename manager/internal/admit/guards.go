@@ -1,10 +1,10 @@
 package admit
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/task/listening"
 	"github.com/muster/muster/manager/internal/routetraffic"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -15,48 +15,47 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// The switches of the guards, as the names of their flags and annotations.
-const (
-	portSwitch    = "update-port-check"
-	trafficSwitch = "update-traffic-check"
-)
-
 // guardWarnings warns if a write starts an update without a guard that would apply to it.
-func guardWarnings(r Result, s Service) []string {
+func guardWarnings(r Result, s Service) []Objection {
 	st, svc := r.After, s.New
 	if !s.replacesTasks() || rollout.IsRollback(svc.GetUpdate().GetState()) {
 		return nil
 	}
 	u := svc.GetSpec().GetUpdate()
-	switchOfPorts := trafficSwitch
+	switchOfPorts := warning.TrafficCheck
 	if u != nil && u.CheckPorts != nil {
-		switchOfPorts = portSwitch
+		switchOfPorts = warning.PortCheck
 	}
-	var checks, switches []string
+	var checks []string
+	var switches []warning.Field
 	if !listening.IsChecked(svc.GetSpec()) && (hasRoutes(st, svc) || hasPorts(st, svc)) {
 		checks, switches = append(checks, "the port check"), append(switches, switchOfPorts)
 	}
 	if u.GetIgnoreTraffic() && hasRoutes(st, svc) {
-		checks, switches = append(checks, "the traffic check"), append(switches, trafficSwitch)
+		checks, switches = append(checks, "the traffic check"), append(switches, warning.TrafficCheck)
 	}
 	if len(checks) == 0 {
 		return nil
 	}
 	name := svc.GetSpec().GetName()
-	return []string{fmt.Sprintf("service %s is updated without %s; to check later updates, %s",
-		name, strings.Join(checks, " and "), r.origin.turnOn(name, slices.Compact(switches)))}
+	text := warning.Textf("service %s is updated without %s; to check later updates, ", name, strings.Join(checks, " and "))
+	return []Objection{{Field: switches[0], Text: append(text, r.origin.turnOn(name, slices.Compact(switches))...)}}
 }
 
 // turnOn returns the instruction that turns on a service's switches.
-func (o Origin) turnOn(service string, switches []string) string {
+func (o Origin) turnOn(service string, switches []warning.Field) warning.Text {
+	var names []string // of the flags and the annotations
+	for _, f := range switches {
+		names = append(names, strings.TrimPrefix(f.Flag(), "--"))
+	}
 	switch o {
 	case Command: // a complete command, because Docker's clients cannot change the settings
-		return fmt.Sprintf(`run "muster service update --%s=true %s"`, strings.Join(switches, "=true --"), service)
-	case Kubernetes:
+		return warning.Textf(`run "muster service update --%s=true %s"`, strings.Join(names, "=true --"), service)
+	case Kubernetes: // an older Kubernetes API passes the text on
 		const prefix = "muster.kubernetes.io/"
-		return fmt.Sprintf(`set the annotation %s%s to "true"`, prefix, strings.Join(switches, " and "+prefix))
+		return warning.Textf(`set the annotation %s%s to "true"`, prefix, strings.Join(names, " and "+prefix))
 	default:
-		return fmt.Sprintf("set --%s to true", strings.Join(switches, " and --"))
+		return warning.Textf("set ").With(strings.Repeat("{} and ", len(switches)-1)+"{} to true", switches...)
 	}
 }
 

@@ -4,19 +4,21 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/muster/muster/internal/api/warning"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
 
 // healthWarnings returns the monitorWarnings of each container.
-func healthWarnings(s *clusterpb.ServiceSpec) (all []string) {
+func healthWarnings(_ Result, svc Service) (all []Objection) {
+	s := svc.New.GetSpec()
 	for _, c := range s.GetTask().GetContainers() {
-		for _, warning := range monitorWarnings(s, c.GetHealth()) {
+		for _, o := range monitorWarnings(s, c.GetHealth()) {
 			if c.GetRole() == pod.Sidecar {
-				warning = pod.Describe(c) + ": " + warning
+				o.Text = append(warning.Textf("%s: ", pod.Describe(c)), o.Text...)
 			}
-			all = append(all, warning)
+			all = append(all, o)
 		}
 	}
 	return all
@@ -26,7 +28,7 @@ func healthWarnings(s *clusterpb.ServiceSpec) (all []string) {
 // unhealthy. The image's own health check is not available here, so only the spec's health check counts. The function
 // ignores the health check's start period, because a task counts as running only once it is healthy. The default
 // monitor period gets no warning, because a rollout waits for the first successful check before that period starts.
-func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnings []string) {
+func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (all []Objection) {
 	if !spec.Checks(h) {
 		return nil
 	}
@@ -34,14 +36,15 @@ func monitorWarnings(s *clusterpb.ServiceSpec, h *clusterpb.HealthCheck) (warnin
 	retries := cmp.Or(h.GetRetries(), spec.DefaultHealthRetries)
 	needs := spec.Times(interval, retries)
 	for _, c := range []struct {
-		flag string
-		cfg  *clusterpb.UpdateConfig
-	}{{"update", s.GetUpdate()}, {"rollback", s.GetRollback()}} {
+		rollout string
+		field   warning.Field
+		cfg     *clusterpb.UpdateConfig
+	}{{"update", warning.UpdateMonitor, s.GetUpdate()}, {"rollback", warning.RollbackMonitor, s.GetRollback()}} {
 		if watched := spec.Monitor(c.cfg); c.cfg.GetMonitor() != nil && watched < needs {
-			warnings = append(warnings, fmt.Sprintf(
-				"the %s monitor period of %s is shorter than the %s that the health check needs to mark a task unhealthy (--health-interval %s, --health-retries %d): "+
-					"later failures are not detected (--%[1]s-monitor)", c.flag, watched, needs, interval, retries))
+			text := warning.Textf("the %s monitor period of %s is shorter than the %s that the health check needs to mark a task unhealthy ", c.rollout, watched, needs)
+			text = text.With(fmt.Sprintf("({} %s, {} %d): ", interval, retries), warning.HealthInterval, warning.HealthRetries)
+			all = append(all, Objection{Field: c.field, Text: text.With("later failures are not detected ({})", c.field)})
 		}
 	}
-	return warnings
+	return all
 }

@@ -1,11 +1,11 @@
 package admit
 
 import (
-	"fmt"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/volume/hostdata"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
@@ -54,11 +54,11 @@ func sharedHostPaths(r Result) (all []Objection) {
 		if len(others) == 0 || !slices.ContainsFunc(group, isChanged) || !maySeparate(r.After, group) {
 			continue
 		}
-		text := fmt.Sprintf("service %s writes to the host path %s, which is also mounted by %s, but each node has its own: "+
-			"use a relative path or a named volume with scope single, or constrain the services to one node; "+
-			"if the path is on a file server, set the service label %s=true",
-			writer.service.GetName(), writer.source, strings.Join(others, ", "), hostdata.AllowSplitLabel)
-		all = append(all, about(state.KindService, writer.service.GetName(), []string{text})...)
+		name := writer.service.GetName()
+		text := warning.Textf("service %s writes to the host path %s, which is also mounted by %s, but each node has its own: ",
+			name, writer.source, strings.Join(others, ", "))
+		const remedy = "use {}, or constrain the services to one node; if the path is on a file server, set {}"
+		all = append(all, Objection{Subject: Subject{state.KindService, name}, Text: text.With(remedy, warning.SharedVolume, warning.AllowSplit)})
 	}
 	return all
 }

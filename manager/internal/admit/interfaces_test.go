@@ -37,23 +37,27 @@ type scene struct {
 type writer func(s scene, specs []string, ready func()) string
 
 var writers = map[string]writer{
-	"update":   inOrder(scene.put, scene.put),
-	"stack":    inOrder(scene.deploy, scene.deploy),
-	"manifest": inOrder(scene.applyManifest, scene.applyManifest),
-	"stack-with-twin": inOrder(scene.deploy, func(s scene, flags string) string {
-		set, twin := objects(s.spec(flags)), s.spec(flags)
-		twin.Name += "2"
-		set.Services = append(set.Services, &clusterpb.DeclaredService{Spec: twin})
-		r, err := controlpb.NewStackServiceClient(s.Control()).Apply(s.ctx, &controlpb.ApplyRequest{Stack: "app", Objects: set})
-		return outcome(r.GetPlan().GetWarnings(), err)
+	"update":          inOrder(scene.put, scene.put),
+	"stack":           inOrder(scene.deploy, scene.deploy),
+	"manifest":        inOrder(scene.applyManifest, scene.applyManifest),
+	"stack-with-twin": inOrder(scene.deploy, scene.deployWithTwin),
+	"manifest-with-twin": inOrder(scene.applyManifest, func(s scene, flags string) string {
+		s.settle(s.applyWorkload("web2", flags))
+		return s.applyManifest(flags)
 	}),
 	"engine": inOrder(scene.put, func(s scene, flags string) string {
 		return s.engineUpdate("", docker.ServiceOf(&clusterpb.Service{Spec: s.spec(flags)}).Spec)
 	}),
 
-	"rollback":        backward(scene.put, command("service rollback -d "+web)),
-	"stack-rollback":  backward(scene.deploy, command("stack rollback -d app")),
-	"engine-rollback": backward(scene.put, func(s scene) string { return s.engineUpdate("&rollback=previous", struct{}{}) }),
+	"rollback":                backward(scene.put, command("service rollback -d "+web)),
+	"stack-rollback":          backward(scene.deploy, command("stack rollback -d app")),
+	"engine-rollback":         backward(scene.put, func(s scene) string { return s.engineUpdate("&rollback=previous", struct{}{}) }),
+	"twin-rollback":           backward(scene.deployWithTwin, command("service rollback -d "+web)),
+	"removed-secret-rollback": rollBackToRemovedSecret,
+	"image-rollback": after(scene.put, " --image-updates=notify", func(s scene) string {
+		s.settle(s.updateImage())
+		return s.run("service rollback -d " + web)
+	}),
 
 	"scale":         after(scene.put, "", command("service scale -d "+web+"=1")),
 	"restart":       after(scene.put, "", command("service restart -d "+web)),
@@ -83,6 +87,17 @@ func backward(write func(scene, string) string, rollBack func(scene) string) wri
 		ready()
 		return rollBack(s)
 	}
+}
+
+// rollBackToRemovedSecret removes the secret key as the Engine API does, while only the earlier spec uses it.
+func rollBackToRemovedSecret(s scene, specs []string, _ func()) string {
+	s.settle(s.Leader().MusterWith(s.ctx, "content", "secret", "create", "key", "-").Out)
+	return backward(scene.put, command("service rollback -d "+web))(s, specs, func() {
+		request := &controlpb.RemoveFileRequest{Kind: clusterpb.FileKind_FILE_KIND_SECRET, File: "key", KeepNeeded: true}
+		if _, err := controlpb.NewFileServiceClient(s.Control()).RemoveFile(s.ctx, request); err != nil {
+			s.T().Fatal(err)
+		}
+	})
 }
 
 // after writes the last spec with more flags, and then runs an action that takes no spec.
@@ -158,16 +173,28 @@ func objects(spec *clusterpb.ServiceSpec) *clusterpb.ObjectSet {
 
 func (s scene) deploy(flags string) string { return s.apply(s.spec(flags)) }
 
+// deployWithTwin also deploys a copy of the service.
+func (s scene) deployWithTwin(flags string) string {
+	set, twin := objects(s.spec(flags)), s.spec(flags)
+	twin.Name += "2"
+	set.Services = append(set.Services, &clusterpb.DeclaredService{Spec: twin})
+	r, err := controlpb.NewStackServiceClient(s.Control()).Apply(s.ctx, &controlpb.ApplyRequest{Stack: "app", Objects: set})
+	return outcome(r.GetPlan().GetWarnings(), err)
+}
+
 func (s scene) apply(spec *clusterpb.ServiceSpec) string {
 	r, err := controlpb.NewStackServiceClient(s.Control()).Apply(s.ctx, &controlpb.ApplyRequest{Stack: "app", Objects: objects(spec), Prune: true})
 	return outcome(r.GetPlan().GetWarnings(), err)
 }
 
-// applyManifest sends the request to which the Kubernetes API translates a Deployment.
-func (s scene) applyManifest(flags string) string {
-	spec := s.spec(flags + " --label=" + kubename.OwnerLabel + "=deployments/web --network=" + kubename.Network)
+func (s scene) applyManifest(flags string) string { return s.applyWorkload("web", flags) }
+
+// applyWorkload sends the request to which the Kubernetes API translates a Deployment.
+func (s scene) applyWorkload(name, flags string) string {
+	spec := s.spec(flags + " --label=" + kubename.OwnerLabel + "=deployments/" + name + " --network=" + kubename.Network)
+	spec.Name = "app_" + name
 	r, err := kubepb.NewKubeServiceClient(s.Control()).WriteDocuments(s.ctx, &kubepb.WriteDocumentsRequest{
-		Stack: "app", Index: s.State().Index, Put: []*clusterpb.Document{{Resource: "deployments", Name: "web"}}, Objects: objects(spec),
+		Stack: "app", Index: s.State().Index, Put: []*clusterpb.Document{{Resource: "deployments", Name: name}}, Objects: objects(spec),
 	})
 	return outcome(r.GetWarnings(), err)
 }

@@ -28,6 +28,7 @@ const (
 )
 
 const (
+	inStack   = "--label=com.docker.stack.namespace=app"
 	data      = "--mount=source=data,target=/d"
 	pgData    = "--mount=source=data,target=/var/lib/postgresql/data"
 	unnamed   = "--mount=target=/d"
@@ -84,6 +85,20 @@ var rows = []struct {
 	{
 		code: "image-update-volume", specs: []string{"--mount=source=data,target=/moved --image=moving:1"},
 		writers: "!update-image !schedule", want: "/moved",
+	},
+	{
+		code: "rollback-job", specs: []string{inStack, inStack},
+		then:    []string{"service create -d --name app_migrate --mode replicated-job " + inStack + " once"},
+		writers: "rollback engine-rollback !update", want: "job app_migrate has completed since the target revision",
+	},
+	{
+		code: "rollback-data", specs: []string{data}, writers: "image-rollback !update-image", want: "a rollback restores no data",
+	},
+	{
+		code: "rollback-file", specs: []string{"", "--secret=key"}, writers: "removed-secret-rollback", want: "secret key was removed",
+	},
+	{
+		code: "rollback-group", specs: []string{"--image=moving:1", ""}, writers: "twin-rollback !stack-rollback", want: "so they are rolled back too: app_web2",
 	},
 	{
 		code: "shorter-history", specs: []string{keepMonth, keepTwo},
@@ -197,7 +212,7 @@ var rows = []struct {
 	},
 	{
 		code: "ineffective-protection", specs: []string{"", "--container-label=muster.backup=daily"},
-		writers: forward + rollbacks + "!scale", want: "have no effect on a container",
+		writers: forward + rollbacks + "manifest !scale", want: "have no effect on a container",
 	},
 	{
 		code: "fallback-risk", specs: []string{keepTwo, keepMonth + " --image=broken", keepMonth + " --update-failure-action=rollback"},
@@ -213,7 +228,7 @@ var rows = []struct {
 	},
 	{
 		code: "host-port", specs: []string{"", "--publish=mode=host,published=8080,target=80 --update-order=start-first"},
-		writers: everyWrite, want: "two tasks on a node cannot share",
+		writers: everyWrite + "manifest", want: "two tasks on a node cannot share",
 	},
 	{
 		code: "route-bypass", specs: []string{"", route + ",allow=10.0.0.0/8 --publish=8080:80"},
@@ -221,16 +236,16 @@ var rows = []struct {
 	},
 	{
 		code: "short-monitor", specs: []string{"", "--health-cmd=true --update-monitor=1s"},
-		writers: everyWrite, want: "the update monitor period of 1s is shorter",
+		writers: everyWrite + "!manifest", want: "the update monitor period of 1s is shorter",
 	},
 	{
 		code: "shared-host-path", specs: []string{"", "--mount=type=bind,source=/srv/media,target=/m"},
-		writers: "stack-with-twin", want: "service app_web writes to the host path /srv/media, which is also mounted by app_web2",
+		writers: "stack-with-twin manifest-with-twin", want: "service app_web writes to the host path /srv/media, which is also mounted by app_web2",
 	},
 	{
 		code: "empty-copy", specs: []string{"", data + ",readonly --replicas=2"},
 		first:   []string{"service create -q --name db " + data + " redis"},
-		writers: forward + rollbacks + "!restart", want: "read-only replicas see an empty volume data",
+		writers: forward + rollbacks + "manifest !restart", want: "read-only replicas see an empty volume data",
 	},
 	{
 		code: "dependency", specs: []string{"", "--depends-on=db"}, first: []string{"service create -d --name db --replicas 0 redis"},
@@ -258,7 +273,7 @@ var rows = []struct {
 	},
 	{
 		code: "constraint", specs: []string{"", "--constraint=node.hostname!=db*"},
-		writers: everyWrite, want: "excludes no node",
+		writers: everyWrite + "manifest", want: "excludes no node",
 	},
 	{
 		code: admit.GuardsOff, specs: []string{"", route + " --update-traffic-check=false --env=A=1"},
@@ -292,6 +307,7 @@ func withSceneOn(t *testing.T, config cluster.Config, f func(scene)) {
 	t.Helper()
 	cluster.Run(t, config, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("broken", executortest.Behaviour{ExitAfter: time.Second, Exit: executor.Exit{Code: 1}})
+		c.Script("once", executortest.Behaviour{ExitAfter: time.Second})
 		c.Registry.DeclareVolumes(c.Registry.Push("moving:1", "second"), "/moved")
 		for _, name := range []string{image, "moving:1", "mongo:8"} {
 			c.Registry.Push(name, "first")

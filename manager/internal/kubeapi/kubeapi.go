@@ -7,9 +7,9 @@ import (
 	"strconv"
 
 	"github.com/containerd/errdefs"
-
 	"google.golang.org/grpc"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/api/service"
@@ -63,7 +63,8 @@ func (s *Server) WriteDocuments(ctx context.Context, r *kubepb.WriteDocumentsReq
 				resp.Balancers = append(resp.Balancers, b)
 			}
 		}
-		resp.Warnings = append(resp.Warnings, s.warnings(ctx, st, review, r)...)
+		resp.WarningDetails = s.warnings(ctx, st, review, r)
+		resp.Warnings = append(resp.Warnings, warning.Texts(resp.GetWarningDetails())...)
 		resp.Index, err = strconv.ParseUint(index, 10, 64)
 		return resp, err
 	}

@@ -144,10 +144,7 @@ func planDeploy(ctx context.Context, r *ui.Request, form url.Values) (*controlpb
 	}
 	report := response.GetPlan()
 	empty := stackplan.EmptyVolumeWarnings(ctx, controlpb.NewVolumeServiceClient(r.Conn), report, loaded.ProjectVolumes)
-	report.Warnings = append(report.Warnings, empty...)
-	for i, warning := range report.GetWarnings() {
-		report.Warnings[i] = loaded.Locate(warning)
-	}
+	report.Warnings = compose.Warnings(append(report.Warnings, empty...), report.GetWarningDetails(), loaded.Stack)
 	report.Warnings = slices.Concat(overwriteWarning(live, stored, form), loaded.Warnings, report.GetWarnings())
 	p, err := planOf(name, request, report)
 	p.Digest += stored.version() // a source can change without a new revision

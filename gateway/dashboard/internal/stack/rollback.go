@@ -50,9 +50,7 @@ func planRollback(ctx context.Context, r *ui.Request, form url.Values) (request 
 	if err != nil {
 		return request, nil, rejection{err, []string{ui.Message(err)}}
 	}
-	for i, warning := range response.GetPlan().GetWarnings() {
-		response.Plan.Warnings[i] = compose.WithKeys(warning)
-	}
+	response.Plan.Warnings = compose.Warnings(response.GetPlan().GetWarnings(), response.GetPlan().GetWarningDetails(), nil)
 	request.To, request.Plan = response.GetTo(), false
 	p, err := planOf(r.Name, request, response.GetPlan())
 	return request, p, err

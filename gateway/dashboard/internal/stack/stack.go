@@ -120,9 +120,7 @@ func restartAction(s *ui.Subject) []ui.Action {
 
 func restart(ctx context.Context, r *ui.Request, _ url.Values) (string, error) {
 	response, err := stacks(r).RestartStack(ctx, &controlpb.RestartStackRequest{Stack: r.Name})
-	for _, warning := range response.GetWarnings() {
-		r.Warnings = append(r.Warnings, compose.WithKeys(warning))
-	}
+	r.Warnings = compose.Warnings(response.GetWarnings(), response.GetWarningDetails(), nil)
 	return pathOf(r.Name), err
 }
 

@@ -45,6 +45,8 @@ type fakeDaemon struct {
 	volumes map[string]*clusterpb.DeclaredVolume
 	// last is the last committed write.
 	last *kubepb.WriteDocumentsRequest
+	// warnings are returned by each write.
+	warnings []*controlpb.Warning
 	// beforeWrite runs once, before the next write. Its error fails the write.
 	beforeWrite func() error
 	// other serves the calls that Invoke does not implement. It runs while mu is held.
@@ -153,6 +155,9 @@ func (d *fakeDaemon) write(r *kubepb.WriteDocumentsRequest, reply *kubepb.WriteD
 	}
 	for _, b := range r.GetBalancers() {
 		reply.Balancers = append(reply.Balancers, &clusterpb.Balancer{Spec: b, Virtual: &clusterpb.Attachment{Addresses: []string{"10.1.0.1"}}})
+	}
+	for _, w := range d.warnings {
+		reply.Warnings, reply.WarningDetails = append(reply.Warnings, w.GetText()), append(reply.WarningDetails, w)
 	}
 	if r.GetDryRun() {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/gateway/kube/internal/kinds"
 	"github.com/muster/muster/gateway/kube/internal/kubetest"
 	"github.com/muster/muster/proto/call"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	kubepb "github.com/muster/muster/proto/kube/v1"
 )
 
@@ -123,6 +124,16 @@ func TestReplaceDoesNotWarnAboutTheDefaultStrategy(t *testing.T) {
 		c.create(deployments, database("Deployment", dataClaim, ""))
 		edited := strings.ReplaceAll(string(c.read(deployments+"/db")), "postgres", "mysql")
 		kubetest.Equal(c.t, "warning", c.expect("PUT "+deployments+"/db", edited, 200).Header().Get("Warning"), "")
+	})
+}
+
+func TestLeadersWarningsNameManifestFields(t *testing.T) {
+	run(t, func(c apiClient) {
+		c.daemon.warnings = []*controlpb.Warning{{
+			Text:  "published with mode=host",
+			Parts: []*controlpb.WarningPart{{Text: "published with "}, {Text: "mode=host", Field: "ports.mode"}},
+		}}
+		expectWarning(c.t, c.expect("POST "+deployments, web, 201), "published with hostPort")
 	})
 }
 

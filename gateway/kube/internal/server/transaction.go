@@ -161,7 +161,7 @@ func (t *transaction) commit(ctx context.Context, write translate.Write) (*cache
 		return nil, err
 	}
 	t.warn(plan.Warnings...)
-	t.warn(written.GetWarnings()...)
+	t.warn(settingNames().Warnings(written)...)
 	// The write has succeeded even if this manager's copy of the state lags behind. Later reads wait for that copy to
 	// catch up.
 	visible := !t.dryRun && t.server.cache.AwaitIndex(ctx, written.GetIndex()) == nil

@@ -5,11 +5,16 @@ import (
 	"context"
 	"slices"
 
+	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/manager/api/volume"
 	"github.com/muster/muster/manager/internal/admit"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/raftstore/state"
 )
+
+// Finding is the code of a warning about a problem of the cluster.
+const Finding = "finding"
 
 // Checks are the checks of one interface.
 type Checks struct {
@@ -20,11 +25,14 @@ type Checks struct {
 
 // Warnings returns the warnings about the ports that a write publishes, and about the services that it declares, even
 // if they are unchanged. st is the state after the write.
-func (c Checks) Warnings(ctx context.Context, st *state.State, written []admit.Service, declared ...*clusterpb.Service) []string {
+func (c Checks) Warnings(ctx context.Context, st *state.State, written []admit.Service, declared ...*clusterpb.Service) []*controlpb.Warning {
 	var ports []NewPort
 	for _, s := range written {
 		ports = append(ports, NewPorts(s.Old, s.New)...)
 	}
-	containers := volume.ContainerWarnings(ctx, st, c.Listeners.Node, declared...)
-	return slices.Concat(c.Listeners.Warnings(ctx, st, ports), containers, c.Findings(st, declared...))
+	return slices.Concat(
+		warning.Coded("port-in-use", c.Listeners.Warnings(ctx, st, ports)),
+		warning.Coded("container-volume", volume.ContainerWarnings(ctx, st, c.Listeners.Node, declared...)),
+		warning.Coded(Finding, c.Findings(st, declared...)),
+	)
 }

@@ -8,11 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/client/filter"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -33,6 +35,9 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 		}
 		node, err := env.Images()
 		if err != nil {
+			return err
+		}
+		if err := permit.Check(cmd.Context(), env, access.WriteImage, ""); err != nil {
 			return err
 		}
 		question := "Remove the untagged images that no container or service uses?"

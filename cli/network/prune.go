@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/local"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
@@ -53,6 +54,9 @@ func runPrune(ctx context.Context, env *command.Env, fits func(map[string]string
 	})
 	if len(all) == 0 {
 		return nil
+	}
+	if err := permit.Check(ctx, env, permit.RemoveNetwork, ""); err != nil {
+		return err
 	}
 	slices.SortFunc(all, func(a, b catalog.Network) int { return cmp.Compare(a.Name(), b.Name()) })
 	var names []string

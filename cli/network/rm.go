@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/local"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
 	"github.com/muster/muster/convert/flags"
@@ -32,6 +33,9 @@ func newRemoveCommand(env *command.Env) *cobra.Command {
 				return nil, err
 			}
 			if err == nil && n.ID() == network.Ingress {
+				if err := permit.Check(ctx, env, permit.ManageCluster, ""); err != nil {
+					return nil, fmt.Errorf("network %s is the ingress network: %w", name, err)
+				}
 				fmt.Fprintf(env.Err, "Network %s is the ingress network. Ports cannot be published until you create a new one:\n"+
 					"  muster network create --ingress %[1]s\n", command.Printable(name))
 				if !env.Confirmed(ctx, "Remove it?") {

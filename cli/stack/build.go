@@ -19,7 +19,6 @@ import (
 	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/wait"
-	accesspb "github.com/muster/muster/proto/access/v1"
 	"github.com/muster/muster/proto/call"
 	standalonepb "github.com/muster/muster/proto/standalone/v1"
 )
@@ -98,23 +97,6 @@ func holdImages(ctx context.Context, env *command.Env, name string, images []str
 		return fmt.Errorf(`%w; choose a name such as STACK/SERVICE with "image:" in a compose file`, err)
 	}
 	return err
-}
-
-// checkDeploy fails if the daemon would reject any deploy of the stack: there is no cluster, the node is not a manager,
-// or the user's roles do not cover the stack. A build can take minutes, so this check precedes it.
-func checkDeploy(ctx context.Context, env *command.Env, name string) error {
-	users, err := command.Client(env, accesspb.NewUserServiceClient)()
-	if err != nil {
-		return err
-	}
-	switch r, err := users.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "deploy", Kind: "stack", Name: name}); {
-	case r.GetAllowed() || call.IsUnknownMethod(err) || errdefs.IsNotImplemented(err): // an older daemon has no roles
-		return nil
-	case err != nil:
-		return err
-	default:
-		return errdefs.ErrPermissionDenied.WithMessage(r.GetReason())
-	}
 }
 
 func repeatFlag(name string, values []string) (args []string) {

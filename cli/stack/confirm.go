@@ -10,9 +10,11 @@ import (
 	"golang.org/x/term"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/protocopy"
 	"github.com/muster/muster/internal/task/stackplan"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 )
@@ -59,6 +61,9 @@ func (o *deployOptions) confirmEnvFiles(ctx context.Context, env *command.Env, l
 	if previous == nil || len(added) == 0 || len(stackplan.Omissions(previous, loaded.Inputs)) > 0 {
 		return nil
 	}
+	if err := permit.Check(ctx, env, access.DeployStack, name); err != nil {
+		return err
+	}
 	warn(env, []string{fmt.Sprintf("this deploy gives stack %s env files that the previous one did not use: %s; "+
 		"for a separate copy, specify --stack NAME", name, stackplan.List(added))})
 	if o.prompts(env) && !env.Confirmed(ctx, "Deploy stack "+name+" anyway?") {
@@ -83,7 +88,11 @@ func confirmRemoval(ctx context.Context, env *command.Env, volumes bool) (string
 		return "", err
 	case !canPrompt(env):
 		return "", command.Misusef(`without a terminal, name the stack to remove: "muster stack rm %s"`, name)
-	case !env.Confirmed(ctx, question+"?"):
+	}
+	if err := permit.Check(ctx, env, permit.RemoveStack, name); err != nil {
+		return "", err
+	}
+	if !env.Confirmed(ctx, question+"?") {
 		return "", errors.New("not confirmed: the stack was not removed")
 	}
 	return name, nil

@@ -9,12 +9,14 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/dataimport"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/protocopy"
 	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -59,7 +61,7 @@ func (o dataOptions) writeVolumes(env *command.Env, volumes []project.Volume) {
 }
 
 // chooseImports returns the survey of each volume that gets the client's data, by name. It changes nothing.
-func (o *deployOptions) chooseImports(ctx context.Context, env *command.Env) (map[string]*dataimport.Survey, error) {
+func (o *deployOptions) chooseImports(ctx context.Context, env *command.Env, name string) (map[string]*dataimport.Survey, error) {
 	var paths []string
 	for _, v := range o.from.paths.Volumes {
 		if hasNewData(v) {
@@ -69,6 +71,9 @@ func (o *deployOptions) chooseImports(ctx context.Context, env *command.Env) (ma
 	imports := make(map[string]*dataimport.Survey)
 	if len(paths) == 0 || o.ignoreData || o.plan && !o.importData {
 		return imports, nil
+	}
+	if err := permit.Check(ctx, env, access.DeployStack, name); err != nil {
+		return nil, err
 	}
 	if !o.importData && !o.prompts(env) {
 		return nil, errtext.Preconditionf("this computer has data in %s, which the stack stores in a new volume: %s; "+

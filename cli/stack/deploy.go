@@ -63,7 +63,7 @@ func (o *deployOptions) run(ctx context.Context, env *command.Env, args []string
 	if err := o.confirmEnvFiles(ctx, env, loaded); err != nil {
 		return err
 	}
-	imports, err := o.chooseImports(ctx, env)
+	imports, err := o.chooseImports(ctx, env, loaded.Options.Name)
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,10 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/task/stackplan"
-	accesspb "github.com/muster/muster/proto/access/v1"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
@@ -38,7 +39,7 @@ func usesScopedImages(ctx context.Context, env *command.Env, name string, servic
 			}
 			return true, nil
 		}
-		if builds && !mayWriteImage(ctx, env, stackplan.DefaultImage(name, key)) && mayWriteImage(ctx, env, scoped) {
+		if builds && !permit.Holds(ctx, env, access.WriteImage, stackplan.DefaultImage(name, key)) && permit.Holds(ctx, env, access.WriteImage, scoped) {
 			return true, nil
 		}
 	}
@@ -71,14 +72,4 @@ func isNewer(images []*controlpb.LocalImage, name, than string) bool {
 	}
 	a, b := find(name), find(than)
 	return b != nil && a.GetDigest() != b.GetDigest() && a.GetTaggedAt().AsTime().After(b.GetTaggedAt().AsTime())
-}
-
-// mayWriteImage returns true if the daemon has no roles, or the check fails. The build then reports any denial.
-func mayWriteImage(ctx context.Context, env *command.Env, name string) bool {
-	users, err := command.Client(env, accesspb.NewUserServiceClient)()
-	if err != nil {
-		return true
-	}
-	r, err := users.CheckAccess(ctx, &accesspb.CheckAccessRequest{Verb: "write", Kind: "image", Name: name})
-	return err != nil || r.GetAllowed()
 }

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/registryauth"
 	"github.com/muster/muster/cli/internal/route"
 	"github.com/muster/muster/cli/internal/traefik"
@@ -28,6 +29,7 @@ import (
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
@@ -223,11 +225,11 @@ func (s *source) buildImages(ctx context.Context, env *command.Env, loaded *comp
 	if !s.build || len(loaded.Built) == 0 {
 		return nil
 	}
+	if err := permit.Require(ctx, env, access.DeployStack, loaded.Options.Name); err != nil { // a build can take minutes
+		return err
+	}
 	if s.resolve != controlpb.ResolveImages_RESOLVE_IMAGES_ALWAYS {
 		env.Warn("a rebuilt image with an unchanged name is rolled out only with --resolve-image always")
-	}
-	if err := checkDeploy(ctx, env, loaded.Options.Name); err != nil {
-		return err
 	}
 	if err := holdImages(ctx, env, loaded.Options.Name, slices.Sorted(maps.Values(loaded.Built))); err != nil {
 		return err
@@ -277,11 +279,8 @@ func apply(ctx context.Context, env *command.Env, loaded *compose.Stack, request
 	}
 	plan := r.GetPlan()
 	plan.Warnings = append(plan.Warnings, stackplan.EmptyVolumeWarnings(ctx, controlpb.NewVolumeServiceClient(conn), plan, loaded.ProjectVolumes)...)
-	for _, list := range [][]string{plan.GetWarnings(), plan.GetToConfirm()} {
-		for i, warning := range list {
-			list[i] = loaded.Locate(warning)
-		}
-	}
+	plan.Warnings = compose.Warnings(plan.GetWarnings(), plan.GetWarningDetails(), loaded)
+	plan.ToConfirm = compose.Warnings(plan.GetToConfirm(), plan.GetWarningDetails(), loaded)
 	return plan, nil
 }
 

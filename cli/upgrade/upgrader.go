@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -42,7 +43,10 @@ func (u *upgrader) run(ctx context.Context, names []string) error {
 		return err
 	}
 	prepare := u.checkCluster
-	if u.installs {
+	if u.installs { // the installation changes the hosts before the cluster authorizes anything
+		if err := permit.Check(ctx, u.env, permit.ManageCluster, ""); err != nil {
+			return err
+		}
 		prepare = u.installRelease
 	}
 	newFormat, err := prepare(ctx)

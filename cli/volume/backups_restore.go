@@ -11,10 +11,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/convert/human"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
 
@@ -71,6 +73,9 @@ func newBackupsRestoreCommand(env *command.Env) *cobra.Command {
 
 func restoreBackup(ctx context.Context, env *command.Env, client controlpb.RestoreServiceClient, r *controlpb.StartRestoreRequest, detach, quiet bool) error {
 	if r.GetNewName() == "" {
+		if err := permit.CheckVolume(ctx, env, access.UseVolume, r.GetName()); err != nil {
+			return err
+		}
 		list := listCopies(ctx, env, r.GetName(), !r.GetForce())
 		list.show(env)
 		list.warnOfNewer(env, controlpb.ListedCopy_KIND_BACKUP)

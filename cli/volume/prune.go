@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/local"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/prunefilter"
 	"github.com/muster/muster/cli/noun"
 	"github.com/muster/muster/client/catalog"
@@ -58,6 +59,9 @@ func runPrune(ctx context.Context, env *command.Env, f filter.Values, all, force
 	})
 	if len(unused) == 0 {
 		return nil
+	}
+	if err := permit.Check(ctx, env, permit.RemoveVolume, ""); err != nil {
+		return err
 	}
 	var names []string
 	isRestricted := make(map[string]bool)

@@ -10,9 +10,11 @@ import (
 	"golang.org/x/term"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumedata"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 )
@@ -51,6 +53,9 @@ func restore(ctx context.Context, env *command.Env, r *controlpb.RestoreVolumeRe
 	}
 	var guide *undo.Guide
 	if r.GetReplace() {
+		if err := permit.CheckVolume(ctx, env, access.UseVolume, r.GetName()); err != nil {
+			return err
+		}
 		listCopies(ctx, env, r.GetName(), true).show(env)
 		guide = undo.ForWrite(ctx, env, r.GetNode(), fileSize(in), r.GetName())
 	}

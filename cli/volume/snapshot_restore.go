@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/restorewatch"
 	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
@@ -18,6 +19,7 @@ import (
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/policy"
+	"github.com/muster/muster/proto/access"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
 
@@ -61,6 +63,9 @@ func (o snapshotRestore) run(ctx context.Context, env *command.Env, name, ref st
 	}
 	var guide *undo.Guide
 	if len(o.to) == 0 {
+		if err := permit.Check(ctx, env, access.UseVolume, name); err != nil {
+			return err
+		}
 		listCopies(ctx, env, name, true).show(env)
 		guide = undo.ForSnapshot(ctx, env, v.GetNodeId(), v.GetId(), r.GetVolumes()...)
 		guide.Warn()

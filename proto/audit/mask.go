@@ -34,7 +34,7 @@ var shownFields = strings.Fields( //nolint:gochecknoglobals // a constant
 	RestoreVolumeSnapshotRequest.volumes RestoreVolumeSnapshotRequest.targets
 	Trust.claims Credential.trust CIJob.repository CIJob.commit CIJob.run
 	Silence.code Silence.container Silence.reason CreateSilenceRequest.code
-	JoinToken.labels CreateJoinTokenRequest.labels UseBuilderRequest.operation
+	JoinToken.labels CreateJoinTokenRequest.labels UseBuilderRequest.operation CheckAccessRequest.verb CheckAccessRequest.kind
 	Grant.labels NodeSpec.labels AuthorizeRequest.resource Document.resource Action.verb Action.resource Action.namespace`)
 
 // storedFields are shown in stored objects but not in requests. Validation keeps private keys out of stored

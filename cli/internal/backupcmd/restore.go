@@ -13,11 +13,13 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/cli/internal/backupprogress"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/cli/internal/undo"
 	"github.com/muster/muster/cli/internal/volumewatch"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/volume/rank"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/stack"
@@ -182,6 +184,9 @@ func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref 
 	if len(ranking.Copies) == 0 {
 		return s, cmp.Or(unlisted, errNoCopy)
 	}
+	if err := r.checkPermission(ctx, v, ranking); err != nil {
+		return s, err
+	}
 	if err := writeCopies(r.env, name, ranking.Copies); err != nil {
 		return s, err
 	}
@@ -194,10 +199,23 @@ func (r *restorer) plan(ctx context.Context, v *controlpb.VolumeView, name, ref 
 	case err == nil && s.Kind == rank.Backup:
 		err = r.checkBackups(ctx, &s, ranking)
 	}
+	if command.IsDenied(err) {
+		return s, err
+	}
 	if err != nil {
 		return s, fmt.Errorf(`%w; to name a copy, run "muster backup restore %s COPY"`, err, name)
 	}
 	return r.preview(ctx, s)
+}
+
+// checkPermission rejects a user who may restore none of a volume's copies. v is nil for a removed volume, which the
+// leader's dry run covers.
+func (r *restorer) checkPermission(ctx context.Context, v *controlpb.VolumeView, ranking rank.Ranking) error {
+	hasStandby := slices.ContainsFunc(ranking.Copies, func(c rank.Copy) bool { return c.Kind == rank.Standby })
+	if v == nil || hasStandby && permit.Holds(ctx, r.env, access.MoveVolume, nameOf(v)) {
+		return nil
+	}
+	return permit.Check(ctx, r.env, access.UseVolume, nameOf(v))
 }
 
 // snapshotNode returns --node if that node has the volume. Otherwise the option only selects where a backup goes.

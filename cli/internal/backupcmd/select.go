@@ -10,9 +10,11 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/client"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/rank"
+	"github.com/muster/muster/proto/access"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
@@ -23,6 +25,9 @@ const maxNamedStacks = 10
 
 // run selects the kind of restore from the options, and from what is left of the target.
 func (r *restorer) run(ctx context.Context, target, ref string) error {
+	if err := permit.Check(ctx, r.env, access.UseVolume, ""); err != nil {
+		return fmt.Errorf("cannot restore %s: %w", target, err)
+	}
 	switch {
 	case r.definitionOnly:
 		return r.deployDefinition(ctx, target, ref)

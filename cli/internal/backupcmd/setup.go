@@ -18,6 +18,7 @@ import (
 	"github.com/muster/muster/cli/internal/backupkey"
 	"github.com/muster/muster/cli/internal/backupschedule"
 	"github.com/muster/muster/cli/internal/backupstore"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/proto/backup"
 	backuppb "github.com/muster/muster/proto/backup/v1"
@@ -68,6 +69,9 @@ func newSetupCommand(env *command.Env) *cobra.Command {
 }
 
 func (s *setup) run(ctx context.Context, fs *pflag.FlagSet) error {
+	if err := permit.Check(ctx, s.env, permit.ManageCluster, ""); err != nil {
+		return err
+	}
 	c, err := backupschedule.GetCluster(ctx, s.env)
 	if err != nil {
 		return err

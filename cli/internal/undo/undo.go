@@ -13,8 +13,10 @@ import (
 	"time"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/cli/internal/permit"
 	"github.com/muster/muster/convert/human"
 	"github.com/muster/muster/internal/volume/replaced"
+	"github.com/muster/muster/proto/access"
 	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -157,6 +159,14 @@ func ConfirmMove(ctx context.Context, env *command.Env, names ...string) error {
 				g.warning = fmt.Sprintf("the move deletes snapshot %s of volume %s, so the restore of %s can no longer be undone",
 					s.GetName(), name, s.GetCreatedAt().AsTime().Format(time.RFC3339))
 			}
+		}
+	}
+	if g.warning == "" {
+		return nil
+	}
+	for _, name := range names {
+		if err := permit.Check(ctx, env, access.MoveVolume, name); err != nil {
+			return err
 		}
 	}
 	return g.Confirm(ctx)

@@ -69,6 +69,19 @@ func withUnprotectedStack(t *testing.T, f func(o *restoreOperator)) {
 	})
 }
 
+func TestDeniedBackupSetupCreatesNoKey(t *testing.T) {
+	withUnprotectedStack(t, func(o *restoreOperator) {
+		laptop, exported := o.T().TempDir(), filepath.Join(o.WorkDir, "alice")
+		o.do("user create --role deployer alice", "context export --user alice alice "+exported)
+		o.Environment = map[string]string{"MUSTER_CONTEXT_DIR": laptop}
+		o.muster("context import alice "+exported, 0, "")
+		o.muster("--context alice backup setup "+o.WorkDir, 1, "needs the role admin")
+		if left, _ := os.ReadDir(filepath.Join(laptop, "backup-keys")); len(left) > 0 {
+			o.T().Errorf("the denied command has left %v", left)
+		}
+	})
+}
+
 func TestBackupSetupSurvivesTotalLoss(t *testing.T) {
 	withUnprotectedStack(t, func(o *restoreOperator) {
 		endpoint, stop := serveBucket(o, "i1")

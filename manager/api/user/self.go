@@ -46,7 +46,7 @@ func (s *Server) CheckAccess(ctx context.Context, r *accesspb.CheckAccessRequest
 		return &accesspb.CheckAccessResponse{Reason: "user " + u.GetName() + " is disabled"}, nil
 	}
 	err = authz.NewScope(st, u).Named(p, r.GetKind(), r.GetName())
-	if errdefs.IsPermissionDenied(err) {
+	if errdefs.IsPermissionDenied(err) && !r.GetEnforce() {
 		return &accesspb.CheckAccessResponse{Reason: err.Error()}, nil
 	}
 	return &accesspb.CheckAccessResponse{Allowed: err == nil}, err

@@ -175,6 +175,7 @@ $(STORIES) $(filter-out $(SCHEDULES),$(NIGHTLY)): test-programs
 DEBIAN12_PARTS := platforms/debian12 platforms/ssh platforms/apt platforms/resources
 
 nightly/docker: $(TOOLS)/testcontainers setup-terraform
+nightly/findings/morning: setup-mail
 nightly/kubernetes: $(TOOLS)/controller
 nightly/install $(filter nightly/platforms/%,$(NIGHTLY)): $(TOOLS)/nfpm
 $(DEBIAN12_PARTS:%=nightly/%): guest-debian12
@@ -183,12 +184,15 @@ nightly/platforms/arm64: guest-arm64 programs-arm64
 nightly/install: .cache/runc.deb
 nightly/platforms/windows: client-windows-amd64 .cache/wine $(TOOLS)/ssh.exe
 
-.PHONY: $(TOOLS)/ssh.exe $(TOOLS)/controller $(TOOLS)/testcontainers setup-terraform setup-arm64 guest-debian12 guest-debian13 guest-arm64
+.PHONY: $(TOOLS)/ssh.exe $(TOOLS)/controller $(TOOLS)/testcontainers setup-mail setup-terraform setup-arm64 guest-debian12 guest-debian13 guest-arm64
 $(TOOLS)/controller:
 	go build -C $(CONTROLLER) -ldflags '-s -w' -o $(abspath $@)/controller
 
 $(TOOLS)/testcontainers:
 	go test -C $(TESTCONTAINERS) -c -vet=off -ldflags '-s -w' -o $(abspath $@)
+
+setup-mail: setup-tests
+	@tools/setup-clients --mail
 
 setup-terraform: setup-tests
 	@tools/setup-clients --terraform

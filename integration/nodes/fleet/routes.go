@@ -47,7 +47,8 @@ func (d Dialer) TLS(roots *x509.CertPool) Dialer {
 	}
 }
 
-// SelfSigned returns a certificate for a host name followed by its key, as PEM. It adds the certificate to roots.
+// SelfSigned returns a certificate for a host name or address followed by its key, as PEM. It adds the certificate to
+// roots.
 func SelfSigned(name string, roots *x509.CertPool) ([]byte, error) {
 	pair, err := SelfSignedBetween(name, time.Now().Add(-time.Minute), time.Now().Add(24*time.Hour))
 	roots.AppendCertsFromPEM(pair)
@@ -61,6 +62,9 @@ func SelfSignedBetween(name string, notBefore, notAfter time.Time) ([]byte, erro
 		return nil, err
 	}
 	template := &x509.Certificate{DNSNames: []string{name}, NotBefore: notBefore, NotAfter: notAfter}
+	if ip := net.ParseIP(name); ip != nil {
+		template.DNSNames, template.IPAddresses = nil, []net.IP{ip}
+	}
 	template.Subject.CommonName = rand.Text()
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {

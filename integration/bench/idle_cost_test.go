@@ -9,20 +9,24 @@ import (
 
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
+	"github.com/muster/muster/integration/pack"
 	"github.com/muster/muster/integration/releases"
 )
 
-// BenchmarkIdleChecks compares the CPU time and memory of an idle node with those of release 0.5.0. Both run at the same
-// time, alone and as the worker of a larger cluster. The window includes one scan of all processes. Memory is anonymous
-// memory, because nodes share their binaries' pages.
+// BenchmarkIdleChecks compares the CPU time and memory of an idle node with those of release 0.6.0. Both run at the same
+// time, alone and as the worker of a larger cluster. Each node has one task with a volume and a route. The window
+// includes one scan of all processes. Memory is anonymous memory, because nodes share their binaries' pages.
 func BenchmarkIdleChecks(b *testing.B) {
 	const settle, window = 30 * time.Second, 5 * time.Minute
 	sizes := []int{1, 4}
 	hosts := make(map[string]*nodes.Node)
-	for name, bin := range map[string]string{"release": releases.Programs(b, "36fc1061"), "muster": binDir()} {
+	for name, bin := range map[string]string{"release": releases.Programs(b, "d1c8f654"), "muster": binDir()} {
 		for _, n := range sizes {
 			rack := nodes.Build(b, nodes.Config{Nodes: n, Bin: bin})
-			fleet.Make(rack, b, 1)
+			c := fleet.Make(rack, b, 1)
+			c.Load(pack.Nginx("nginx:latest"))
+			c.Nodes[0].MustMuster("service", "create", "-q", "--name", "web", "--mode", "global", "--mount", "src=data,dst=/data",
+				"--route", "host=web.test,port=80,tls=off", "nginx:latest")
 			hosts[fmt.Sprint(name, n)] = rack.Nodes[n-1]
 		}
 	}

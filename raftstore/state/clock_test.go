@@ -56,6 +56,7 @@ var unshiftedTimes = []string{
 	"task.status.at", "task.status.health.log.start", "task.status.health.log.end", // by the node's clock
 	"task.status.containers.started_at", "task.status.containers.finished_at", // likewise
 	"task.status.containers.restart_at", "task.status.containers.last_exit.started_at", "task.status.containers.last_exit.finished_at",
+	"task.status.containers.first_crash.finished_at", "task.status.containers.first_crash.restarted_at",
 	"task.status.events.first_at", "task.status.events.last_at",
 	"task.status.containers.health.log.start", "task.status.containers.health.log.end",
 	"task.status.containers.readiness.log.start", "task.status.containers.readiness.log.end",

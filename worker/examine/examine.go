@@ -170,7 +170,7 @@ func (s *Server) lastLines(ctx context.Context, r *whypb.ExamineRequest, resp *w
 	if r.GetContainerId() == "" || s.Logs == nil {
 		return nil
 	}
-	return s.Logs.Read(ctx, r.GetContainerId(), &logspb.LogOptions{Tail: tail}, func(m *logspb.LogMessage) error {
+	return s.Logs.Read(ctx, r.GetContainerId(), &logspb.LogOptions{Tail: tail, Until: r.GetLogUntil()}, func(m *logspb.LogMessage) error {
 		// Keep only the last messages. A long line arrives in many pieces, so Read may emit more messages than the tail
 		// constant allows.
 		resp.LastLines = append(resp.LastLines[max(0, len(resp.LastLines)+1-tail):], strings.TrimRight(string(m.GetData()), "\r\n"))

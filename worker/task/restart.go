@@ -88,7 +88,7 @@ func (r restart) record(s *clusterpb.TaskStatus, i int) {
 	own, reason := statusOf(s, i), recordInterruption(s, i, text.Clean(r.reason, briefOutput))
 	s.Containers[i] = &clusterpb.ContainerStatus{
 		Id: own.GetId(), Restarts: own.GetRestarts(), Attempt: r.attempt, ListenedPorts: own.GetListenedPorts(),
-		RestartAt: timestamppb.New(own.GetFinishedAt().AsTime().Add(r.delay)),
+		RestartAt: timestamppb.New(own.GetFinishedAt().AsTime().Add(r.delay)), FirstCrash: r.firstCrash(own),
 		LastExit: &clusterpb.ContainerExit{
 			ExitCode: own.GetExitCode(), OomKilled: own.GetOomKilled(), StartedAt: own.GetStartedAt(), FinishedAt: own.GetFinishedAt(),
 			Err: reason, TerminationMessage: own.GetTerminationMessage(),
@@ -97,6 +97,20 @@ func (r restart) record(s *clusterpb.TaskStatus, i int) {
 	}
 	s.Restarted = r.restarted
 	setHealth(s, i, nil)
+}
+
+// firstCrash returns the earlier crash that began the streak of a container's new exit, or nil.
+func (r restart) firstCrash(own *clusterpb.ContainerStatus) *clusterpb.FirstCrash {
+	last := own.GetLastExit()
+	hasFailed := last.GetExitCode() != 0 || last.GetUnhealthy()
+	wasCrash := hasFailed && last.GetStartedAt() != nil && !last.GetRebooted() && last.GetErr() != kubepod.ImageChanged
+	switch {
+	case r.attempt <= 1:
+		return nil
+	case own.GetFirstCrash() == nil && wasCrash:
+		return &clusterpb.FirstCrash{Err: last.GetErr(), FinishedAt: last.GetFinishedAt(), RestartedAt: cmp.Or(own.GetStartedAt(), own.GetFinishedAt())}
+	}
+	return own.GetFirstCrash()
 }
 
 // countRestart ends a container's wait for its restart, if it was waiting.

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -245,4 +246,25 @@ func expireCertificate(n, manager *nodes.Node) error {
 		return err
 	}
 	return credentials.Save(dir)
+}
+
+// The later crashes only find the lock file of the first.
+func TestWhyQuotesTheFirstCrash(t *testing.T) {
+	t.Parallel()
+	c := fleet.Start(t, 1, 1)
+	c.Load(pack.Busybox("busybox:latest"))
+	const script = `[ -e /d/lock ] && { echo lock file exists; exit 1; }; touch /d/lock; sleep 12; echo PANIC; exit 2`
+	flags := map[string]string{"replaced": "--restart-in-place=false", "restarted": "--restart-in-place"}
+	for name, flag := range flags {
+		c.Nodes[0].MustMuster("service", "create", "-d", "--name", name, "--mount", "src="+name+",dst=/d", "--restart-delay", "100ms", flag,
+			"busybox", "sh", "-c", script)
+	}
+	for name := range flags {
+		c.Eventually("the first crash of "+name, 2*time.Minute, func() error {
+			if out := c.Nodes[0].Muster("service", "why", name).Stdout; !strings.Contains(out+"\n", "Last lines of the first crash:\n  PANIC\n\n") {
+				return errors.New(out)
+			}
+			return nil
+		})
+	}
 }

@@ -43,3 +43,17 @@ func TestCrashLoopKeepsItsFirstCrash(t *testing.T) {
 		o.RunWithInput("m1", "", "service ps db --format {{.Node}}", 0, `\A(w2\n){5}\z`)
 	})
 }
+
+func TestRestartsInPlaceNameTheirFirstCrash(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
+		m1.Runtime.Script("db", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
+		o.Run(m1, "service create -q --name db -p 5432:5432 --restart-in-place --restart-delay 1s db", 0, "")
+		m1.Runtime.Script("db", executortest.Behaviour{ExitAfter: 100 * time.Millisecond, Exit: executor.Exit{Code: 1}})
+		time.Sleep(90 * time.Second)
+		o.RunWithInput("m1", "", "service why db", command.ExitBroken, `first crash was task \w+ on m1, 3\ds ago: exit status 2\n`)
+
+		time.Sleep(20 * time.Minute)
+		o.RunWithInput("m1", "", "service why db", command.ExitBroken, `(?s)first crash was .* 20m3\ds ago: exit status 2\n.*Last lines:\n  hello from m1\n`)
+	})
+}

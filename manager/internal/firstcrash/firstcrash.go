@@ -3,6 +3,12 @@
 package firstcrash
 
 import (
+	"cmp"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	"github.com/muster/muster/internal/finding/probation"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -39,17 +45,54 @@ func hasCrashed(t *clusterpb.Task) bool {
 	return hasExited && pod.MainStatus(t.GetStatus()).GetStartedAt() != nil && !probation.ExitedByDesign(t) && t.GetRun() == 0
 }
 
+// Crash is the first crash of a streak.
+type Crash struct {
+	Task *clusterpb.Task
+	// At is the time of the exit by the leader's clock, and Cause describes the exit.
+	At    time.Time
+	Cause string
+
+	container int
+	logEnd    *timestamppb.Timestamp // set if later processes have written to the same log
+}
+
 // Of returns the earliest first crash of a service's slots, or nil. If number is not 0, only that slot counts.
-func Of(st *state.State, serviceID string, number uint32) (earliest *clusterpb.Task) {
+func Of(st *state.State, serviceID string, number uint32) (earliest *Crash) {
 	for _, s := range slot.Group(st.TasksOf(serviceID)) {
-		i := Index(s)
-		// A slot may have recovered from its streak long ago.
-		if i < 0 || number != 0 && s.Number != number || slot.Uptime(s.Newest(), st.Time) >= probation.Max {
+		if number != 0 && s.Number != number {
 			continue
 		}
-		if earliest == nil || slot.EndedAt(s.Tasks[i]).Before(slot.EndedAt(earliest)) {
-			earliest = s.Tasks[i]
+		c := cmp.Or(amongTasks(s, st.Time), withinTask(s.Newest(), st.Time))
+		if c != nil && (earliest == nil || c.At.Before(earliest.At)) {
+			earliest = c
 		}
 	}
 	return earliest
+}
+
+// amongTasks returns the first crash of a slot whose tasks are replaced, unless the slot has recovered long ago.
+func amongTasks(s slot.Slot, now time.Time) *Crash {
+	i := Index(s)
+	if i < 0 || slot.Uptime(s.Newest(), now) >= probation.Max {
+		return nil
+	}
+	t := s.Tasks[i]
+	hasFailed := func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" }
+	return &Crash{Task: t, At: slot.EndedAt(t), Cause: slot.Cause(t), container: max(0, slices.IndexFunc(t.GetStatus().GetContainers(), hasFailed))}
+}
+
+// withinTask is like amongTasks, for restarts in place.
+func withinTask(t *clusterpb.Task, now time.Time) *Crash {
+	last, i := pod.LastExit(t.GetStatus())
+	if last == nil {
+		return nil
+	}
+	own := pod.StatusAt(t.GetStatus(), i)
+	hasRecovered := !pod.AwaitsRestart(own) && now.Sub(t.GetCrashedAt().AsTime()) >= probation.Max
+	first := own.GetFirstCrash()
+	if first == nil || hasRecovered {
+		return nil
+	}
+	streak := last.GetFinishedAt().AsTime().Sub(first.GetFinishedAt().AsTime())
+	return &Crash{Task: t, At: t.GetCrashedAt().AsTime().Add(-streak), Cause: first.GetErr(), container: i, logEnd: first.GetRestartedAt()}
 }

@@ -30,7 +30,7 @@ func Explains(cause whypb.Cause) bool {
 }
 
 // OfFinding is like [Of], for the subject of a finding that the first crash may explain.
-func OfFinding(st *state.State, f *clusterpb.Finding) *clusterpb.Task {
+func OfFinding(st *state.State, f *clusterpb.Finding) *Crash {
 	if !Explains(finding.CauseOf(f.GetCode())) {
 		return nil
 	}
@@ -40,10 +40,10 @@ func OfFinding(st *state.State, f *clusterpb.Finding) *clusterpb.Task {
 // Dialer prepares a connection to the control port of a node.
 type Dialer func(nodeID, addr string) (*grpc.ClientConn, error)
 
-// LastLines returns at most limit lines from the end of a crashed task's log. It returns nil if the task's node does not
+// LastLines returns at most limit lines that precede a crash. It returns nil if the task's node does not
 // respond before ctx is done.
-func (dial Dialer) LastLines(ctx context.Context, st *state.State, t *clusterpb.Task, limit int) (lines []string) {
-	n, _ := st.Node(t.GetNodeId())
+func (dial Dialer) LastLines(ctx context.Context, st *state.State, c *Crash, limit int) (lines []string) {
+	n, _ := st.Node(c.Task.GetNodeId())
 	if !lifecycle.Connected(n) {
 		return nil
 	}
@@ -52,10 +52,9 @@ func (dial Dialer) LastLines(ctx context.Context, st *state.State, t *clusterpb.
 		return nil
 	}
 	defer conn.Close()
-	hasFailed := func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" }
-	container := pod.At(t.GetSpec(), max(0, slices.IndexFunc(t.GetStatus().GetContainers(), hasFailed)))
+	container := pod.ContainerID(c.Task.GetId(), pod.At(c.Task.GetSpec(), c.container).GetName())
 	// The log is only additional evidence.
-	report, _ := whypb.NewExamineServiceClient(conn).Examine(ctx, &whypb.ExamineRequest{ContainerId: pod.ContainerID(t.GetId(), container.GetName())})
+	report, _ := whypb.NewExamineServiceClient(conn).Examine(ctx, &whypb.ExamineRequest{ContainerId: container, LogUntil: c.logEnd})
 	all := report.GetLastLines()
 	for _, line := range all[max(0, len(all)-limit):] {
 		lines = append(lines, text.Clean(text.Printable(line), maxLine))

@@ -24,11 +24,11 @@ func (n *Notifier) withFirstCrashes(ctx context.Context, list []*clusterpb.Notif
 	defer cancel()
 	st, list := n.cfg.Store.State(), slices.Clone(list)
 	for i, queued := range list {
-		t := firstcrash.OfFinding(st, queued.GetFinding())
-		if t == nil || queued.GetEndedAt() != nil {
+		crash := firstcrash.OfFinding(st, queued.GetFinding())
+		if crash == nil || queued.GetEndedAt() != nil {
 			continue
 		}
-		if lines := n.cfg.Node.LastLines(ctx, st, t, quotedLines); len(lines) > 0 {
+		if lines := n.cfg.Node.LastLines(ctx, st, crash, quotedLines); len(lines) > 0 {
 			list[i] = proto.CloneOf(queued)
 			list[i].GetFinding().Cause += "; the first crash logged: " + text.Clean(strings.Join(lines, " | "), maxQuote)
 		}

@@ -508,7 +508,7 @@ func (x HealthStatus_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HealthStatus_State.Descriptor instead.
 func (HealthStatus_State) EnumDescriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{7, 0}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{8, 0}
 }
 
 // Task is one attempt to run one slot of a service on one node. A task in a terminal state never runs again;
@@ -1416,6 +1416,8 @@ type ContainerStatus struct {
 	RestartAt *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=restart_at,json=restartAt,proto3" json:"restart_at,omitempty"`
 	// last_exit is the exit that caused the latest restart in place, including one that is still waiting.
 	LastExit *ContainerExit `protobuf:"bytes,14,opt,name=last_exit,json=lastExit,proto3" json:"last_exit,omitempty"`
+	// first_crash is set if last_exit is not the first of several consecutive crashes.
+	FirstCrash *FirstCrash `protobuf:"bytes,41,opt,name=first_crash,json=firstCrash,proto3" json:"first_crash,omitempty"`
 	// termination_message is read from ContainerSpec.termination_log after the process has exited. It is at most 4 KiB.
 	TerminationMessage string `protobuf:"bytes,15,opt,name=termination_message,json=terminationMessage,proto3" json:"termination_message,omitempty"`
 	// attempt continues Task.attempt for this container's restarts in place, and determines their backoff.
@@ -1567,6 +1569,13 @@ func (x *ContainerStatus) GetRestartAt() *timestamppb.Timestamp {
 func (x *ContainerStatus) GetLastExit() *ContainerExit {
 	if x != nil {
 		return x.LastExit
+	}
+	return nil
+}
+
+func (x *ContainerStatus) GetFirstCrash() *FirstCrash {
+	if x != nil {
+		return x.FirstCrash
 	}
 	return nil
 }
@@ -1747,6 +1756,69 @@ func (x *ContainerExit) GetRebooted() bool {
 	return false
 }
 
+// FirstCrash is the exit that began a streak of restarts in place. Its times use the node's clock.
+type FirstCrash struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// err is as in ContainerExit.
+	Err        string                 `protobuf:"bytes,1,opt,name=err,proto3" json:"err,omitempty"`
+	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	// restarted_at is the start of the next process, whose output follows in the same log.
+	RestartedAt   *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=restarted_at,json=restartedAt,proto3" json:"restarted_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FirstCrash) Reset() {
+	*x = FirstCrash{}
+	mi := &file_cluster_v1_task_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FirstCrash) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FirstCrash) ProtoMessage() {}
+
+func (x *FirstCrash) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_task_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FirstCrash.ProtoReflect.Descriptor instead.
+func (*FirstCrash) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *FirstCrash) GetErr() string {
+	if x != nil {
+		return x.Err
+	}
+	return ""
+}
+
+func (x *FirstCrash) GetFinishedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FinishedAt
+	}
+	return nil
+}
+
+func (x *FirstCrash) GetRestartedAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RestartedAt
+	}
+	return nil
+}
+
 // HealthStatus is the outcome of the last health checks.
 type HealthStatus struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1761,7 +1833,7 @@ type HealthStatus struct {
 
 func (x *HealthStatus) Reset() {
 	*x = HealthStatus{}
-	mi := &file_cluster_v1_task_proto_msgTypes[7]
+	mi := &file_cluster_v1_task_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1845,7 @@ func (x *HealthStatus) String() string {
 func (*HealthStatus) ProtoMessage() {}
 
 func (x *HealthStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[7]
+	mi := &file_cluster_v1_task_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1858,7 @@ func (x *HealthStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthStatus.ProtoReflect.Descriptor instead.
 func (*HealthStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{7}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HealthStatus) GetState() HealthStatus_State {
@@ -1825,7 +1897,7 @@ type HealthResult struct {
 
 func (x *HealthResult) Reset() {
 	*x = HealthResult{}
-	mi := &file_cluster_v1_task_proto_msgTypes[8]
+	mi := &file_cluster_v1_task_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1909,7 @@ func (x *HealthResult) String() string {
 func (*HealthResult) ProtoMessage() {}
 
 func (x *HealthResult) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_task_proto_msgTypes[8]
+	mi := &file_cluster_v1_task_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1922,7 @@ func (x *HealthResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HealthResult.ProtoReflect.Descriptor instead.
 func (*HealthResult) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_task_proto_rawDescGZIP(), []int{8}
+	return file_cluster_v1_task_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HealthResult) GetStart() *timestamppb.Timestamp {
@@ -2036,7 +2108,7 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\x12KIND_LIVENESS_KILL\x10\x04\x12\x15\n" +
 	"\x11KIND_STARTUP_KILL\x10\x05\x12\x1a\n" +
 	"\x16KIND_POST_START_FAILED\x10\x06\x12\x14\n" +
-	"\x10KIND_PULL_FAILED\x10\a\"\xc4\b\n" +
+	"\x10KIND_PULL_FAILED\x10\a\"\x83\t\n" +
 	"\x0fContainerStatus\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03pid\x18\x02 \x01(\rR\x03pid\x12\x1b\n" +
@@ -2056,7 +2128,9 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\brestarts\x18\f \x01(\rB\x04\xe0\xf9\x18\x04R\brestarts\x12?\n" +
 	"\n" +
 	"restart_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x04R\trestartAt\x12<\n" +
-	"\tlast_exit\x18\x0e \x01(\v2\x19.cluster.v1.ContainerExitB\x04\xe0\xf9\x18\x04R\blastExit\x125\n" +
+	"\tlast_exit\x18\x0e \x01(\v2\x19.cluster.v1.ContainerExitB\x04\xe0\xf9\x18\x04R\blastExit\x12=\n" +
+	"\vfirst_crash\x18) \x01(\v2\x16.cluster.v1.FirstCrashB\x04\xe0\xf9\x18\aR\n" +
+	"firstCrash\x125\n" +
 	"\x13termination_message\x18\x0f \x01(\tB\x04\xe0\xf9\x18\x04R\x12terminationMessage\x12\x1e\n" +
 	"\aattempt\x18\x14 \x01(\rB\x04\xe0\xf9\x18\x04R\aattempt\x12%\n" +
 	"\vstop_reason\x18\x15 \x01(\tB\x04\xe0\xf9\x18\x04R\n" +
@@ -2088,7 +2162,13 @@ const file_cluster_v1_task_proto_rawDesc = "" +
 	"\afailure\x18\n" +
 	" \x01(\x0e2\x1e.cluster.v1.TaskStatus.FailureR\afailure\x12\x1c\n" +
 	"\tunhealthy\x18\v \x01(\bR\tunhealthy\x12 \n" +
-	"\brebooted\x18\f \x01(\bB\x04\xe0\xf9\x18\x05R\brebooted\"\xf3\x01\n" +
+	"\brebooted\x18\f \x01(\bB\x04\xe0\xf9\x18\x05R\brebooted\"\xac\x01\n" +
+	"\n" +
+	"FirstCrash\x12\x16\n" +
+	"\x03err\x18\x01 \x01(\tB\x04\xe0\xf9\x18\aR\x03err\x12A\n" +
+	"\vfinished_at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\n" +
+	"finishedAt\x12C\n" +
+	"\frestarted_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\aR\vrestartedAt\"\xf3\x01\n" +
 	"\fHealthStatus\x124\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x1e.cluster.v1.HealthStatus.StateR\x05state\x12%\n" +
 	"\x0efailing_streak\x18\x02 \x01(\rR\rfailingStreak\x12*\n" +
@@ -2138,7 +2218,7 @@ func file_cluster_v1_task_proto_rawDescGZIP() []byte {
 
 var (
 	file_cluster_v1_task_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
-	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 13)
+	file_cluster_v1_task_proto_msgTypes  = make([]protoimpl.MessageInfo, 14)
 	file_cluster_v1_task_proto_goTypes   = []any{
 		TaskState(0),                  // 0: cluster.v1.TaskState
 		TaskStatus_Failure(0),         // 1: cluster.v1.TaskStatus.Failure
@@ -2154,83 +2234,87 @@ var (
 		(*ContainerEvent)(nil),        // 11: cluster.v1.ContainerEvent
 		(*ContainerStatus)(nil),       // 12: cluster.v1.ContainerStatus
 		(*ContainerExit)(nil),         // 13: cluster.v1.ContainerExit
-		(*HealthStatus)(nil),          // 14: cluster.v1.HealthStatus
-		(*HealthResult)(nil),          // 15: cluster.v1.HealthResult
-		nil,                           // 16: cluster.v1.Task.ServiceLabelsEntry
-		nil,                           // 17: cluster.v1.RemovedService.LabelsEntry
-		nil,                           // 18: cluster.v1.TaskMetadata.LabelsEntry
-		nil,                           // 19: cluster.v1.TaskMetadata.AnnotationsEntry
-		(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-		(*TaskSpec)(nil),              // 21: cluster.v1.TaskSpec
-		(*ResolvedImage)(nil),         // 22: cluster.v1.ResolvedImage
-		(*ResolvedFile)(nil),          // 23: cluster.v1.ResolvedFile
-		(*Port)(nil),                  // 24: cluster.v1.Port
-		(*Attachment)(nil),            // 25: cluster.v1.Attachment
-		(*GenericResource)(nil),       // 26: cluster.v1.GenericResource
-		(*durationpb.Duration)(nil),   // 27: google.protobuf.Duration
+		(*FirstCrash)(nil),            // 14: cluster.v1.FirstCrash
+		(*HealthStatus)(nil),          // 15: cluster.v1.HealthStatus
+		(*HealthResult)(nil),          // 16: cluster.v1.HealthResult
+		nil,                           // 17: cluster.v1.Task.ServiceLabelsEntry
+		nil,                           // 18: cluster.v1.RemovedService.LabelsEntry
+		nil,                           // 19: cluster.v1.TaskMetadata.LabelsEntry
+		nil,                           // 20: cluster.v1.TaskMetadata.AnnotationsEntry
+		(*timestamppb.Timestamp)(nil), // 21: google.protobuf.Timestamp
+		(*TaskSpec)(nil),              // 22: cluster.v1.TaskSpec
+		(*ResolvedImage)(nil),         // 23: cluster.v1.ResolvedImage
+		(*ResolvedFile)(nil),          // 24: cluster.v1.ResolvedFile
+		(*Port)(nil),                  // 25: cluster.v1.Port
+		(*Attachment)(nil),            // 26: cluster.v1.Attachment
+		(*GenericResource)(nil),       // 27: cluster.v1.GenericResource
+		(*durationpb.Duration)(nil),   // 28: google.protobuf.Duration
 	}
 )
 
 var file_cluster_v1_task_proto_depIdxs = []int32{
-	20, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
-	16, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
-	21, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
-	22, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
-	23, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
-	24, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
-	25, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
-	26, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
+	21, // 0: cluster.v1.Task.created_at:type_name -> google.protobuf.Timestamp
+	17, // 1: cluster.v1.Task.service_labels:type_name -> cluster.v1.Task.ServiceLabelsEntry
+	22, // 2: cluster.v1.Task.spec:type_name -> cluster.v1.TaskSpec
+	23, // 3: cluster.v1.Task.images:type_name -> cluster.v1.ResolvedImage
+	24, // 4: cluster.v1.Task.files:type_name -> cluster.v1.ResolvedFile
+	25, // 5: cluster.v1.Task.ports:type_name -> cluster.v1.Port
+	26, // 6: cluster.v1.Task.attachments:type_name -> cluster.v1.Attachment
+	27, // 7: cluster.v1.Task.generic:type_name -> cluster.v1.GenericResource
 	0,  // 8: cluster.v1.Task.desired:type_name -> cluster.v1.TaskState
-	20, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
-	20, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
+	21, // 9: cluster.v1.Task.desired_at:type_name -> google.protobuf.Timestamp
+	21, // 10: cluster.v1.Task.start_after:type_name -> google.protobuf.Timestamp
 	10, // 11: cluster.v1.Task.status:type_name -> cluster.v1.TaskStatus
-	20, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
-	20, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
-	20, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
+	21, // 12: cluster.v1.Task.running_at:type_name -> google.protobuf.Timestamp
+	21, // 13: cluster.v1.Task.crashed_at:type_name -> google.protobuf.Timestamp
+	21, // 14: cluster.v1.Task.recovered_at:type_name -> google.protobuf.Timestamp
 	9,  // 15: cluster.v1.Task.metadata:type_name -> cluster.v1.TaskMetadata
-	20, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
-	27, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
-	27, // 18: cluster.v1.Task.progress_deadline:type_name -> google.protobuf.Duration
-	20, // 19: cluster.v1.Task.ready_changed_at:type_name -> google.protobuf.Timestamp
-	27, // 20: cluster.v1.Task.listen_delay:type_name -> google.protobuf.Duration
-	20, // 21: cluster.v1.Task.ports_changed_at:type_name -> google.protobuf.Timestamp
+	21, // 16: cluster.v1.Task.assigned_at:type_name -> google.protobuf.Timestamp
+	28, // 17: cluster.v1.Task.stop_grace:type_name -> google.protobuf.Duration
+	28, // 18: cluster.v1.Task.progress_deadline:type_name -> google.protobuf.Duration
+	21, // 19: cluster.v1.Task.ready_changed_at:type_name -> google.protobuf.Timestamp
+	28, // 20: cluster.v1.Task.listen_delay:type_name -> google.protobuf.Duration
+	21, // 21: cluster.v1.Task.ports_changed_at:type_name -> google.protobuf.Timestamp
 	3,  // 22: cluster.v1.Task.prior_rejections:type_name -> cluster.v1.TaskStatus.Rejection
 	8,  // 23: cluster.v1.Task.removed_service:type_name -> cluster.v1.RemovedService
-	17, // 24: cluster.v1.RemovedService.labels:type_name -> cluster.v1.RemovedService.LabelsEntry
-	18, // 25: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
-	19, // 26: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
+	18, // 24: cluster.v1.RemovedService.labels:type_name -> cluster.v1.RemovedService.LabelsEntry
+	19, // 25: cluster.v1.TaskMetadata.labels:type_name -> cluster.v1.TaskMetadata.LabelsEntry
+	20, // 26: cluster.v1.TaskMetadata.annotations:type_name -> cluster.v1.TaskMetadata.AnnotationsEntry
 	0,  // 27: cluster.v1.TaskStatus.state:type_name -> cluster.v1.TaskState
-	20, // 28: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
-	20, // 29: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
+	21, // 28: cluster.v1.TaskStatus.at:type_name -> google.protobuf.Timestamp
+	21, // 29: cluster.v1.TaskStatus.applied_at:type_name -> google.protobuf.Timestamp
 	12, // 30: cluster.v1.TaskStatus.containers:type_name -> cluster.v1.ContainerStatus
-	24, // 31: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
-	14, // 32: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
+	25, // 31: cluster.v1.TaskStatus.host_ports:type_name -> cluster.v1.Port
+	15, // 32: cluster.v1.TaskStatus.health:type_name -> cluster.v1.HealthStatus
 	1,  // 33: cluster.v1.TaskStatus.failure:type_name -> cluster.v1.TaskStatus.Failure
 	2,  // 34: cluster.v1.TaskStatus.reason:type_name -> cluster.v1.TaskStatus.Reason
 	11, // 35: cluster.v1.TaskStatus.events:type_name -> cluster.v1.ContainerEvent
 	3,  // 36: cluster.v1.TaskStatus.rejections:type_name -> cluster.v1.TaskStatus.Rejection
 	4,  // 37: cluster.v1.ContainerEvent.kind:type_name -> cluster.v1.ContainerEvent.Kind
-	20, // 38: cluster.v1.ContainerEvent.first_at:type_name -> google.protobuf.Timestamp
-	20, // 39: cluster.v1.ContainerEvent.last_at:type_name -> google.protobuf.Timestamp
+	21, // 38: cluster.v1.ContainerEvent.first_at:type_name -> google.protobuf.Timestamp
+	21, // 39: cluster.v1.ContainerEvent.last_at:type_name -> google.protobuf.Timestamp
 	5,  // 40: cluster.v1.ContainerStatus.state:type_name -> cluster.v1.ContainerStatus.State
-	20, // 41: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
-	20, // 42: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
-	14, // 43: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
-	14, // 44: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
-	20, // 45: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
+	21, // 41: cluster.v1.ContainerStatus.started_at:type_name -> google.protobuf.Timestamp
+	21, // 42: cluster.v1.ContainerStatus.finished_at:type_name -> google.protobuf.Timestamp
+	15, // 43: cluster.v1.ContainerStatus.health:type_name -> cluster.v1.HealthStatus
+	15, // 44: cluster.v1.ContainerStatus.readiness:type_name -> cluster.v1.HealthStatus
+	21, // 45: cluster.v1.ContainerStatus.restart_at:type_name -> google.protobuf.Timestamp
 	13, // 46: cluster.v1.ContainerStatus.last_exit:type_name -> cluster.v1.ContainerExit
-	20, // 47: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
-	20, // 48: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
-	1,  // 49: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
-	6,  // 50: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
-	15, // 51: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
-	20, // 52: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
-	20, // 53: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
-	54, // [54:54] is the sub-list for method output_type
-	54, // [54:54] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	14, // 47: cluster.v1.ContainerStatus.first_crash:type_name -> cluster.v1.FirstCrash
+	21, // 48: cluster.v1.ContainerExit.started_at:type_name -> google.protobuf.Timestamp
+	21, // 49: cluster.v1.ContainerExit.finished_at:type_name -> google.protobuf.Timestamp
+	1,  // 50: cluster.v1.ContainerExit.failure:type_name -> cluster.v1.TaskStatus.Failure
+	21, // 51: cluster.v1.FirstCrash.finished_at:type_name -> google.protobuf.Timestamp
+	21, // 52: cluster.v1.FirstCrash.restarted_at:type_name -> google.protobuf.Timestamp
+	6,  // 53: cluster.v1.HealthStatus.state:type_name -> cluster.v1.HealthStatus.State
+	16, // 54: cluster.v1.HealthStatus.log:type_name -> cluster.v1.HealthResult
+	21, // 55: cluster.v1.HealthResult.start:type_name -> google.protobuf.Timestamp
+	21, // 56: cluster.v1.HealthResult.end:type_name -> google.protobuf.Timestamp
+	57, // [57:57] is the sub-list for method output_type
+	57, // [57:57] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_task_proto_init() }
@@ -2247,7 +2331,7 @@ func file_cluster_v1_task_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_task_proto_rawDesc), len(file_cluster_v1_task_proto_rawDesc)),
 			NumEnums:      7,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

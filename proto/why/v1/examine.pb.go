@@ -32,6 +32,8 @@ type ExamineRequest struct {
 	Probe bool `protobuf:"varint,1,opt,name=probe,proto3" json:"probe,omitempty"`
 	// container_id selects the container whose last log lines are returned. It may be empty.
 	ContainerId string `protobuf:"bytes,2,opt,name=container_id,json=containerId,proto3" json:"container_id,omitempty"`
+	// log_until excludes the later lines of that container.
+	LogUntil *timestamppb.Timestamp `protobuf:"bytes,21,opt,name=log_until,json=logUntil,proto3" json:"log_until,omitempty"`
 	// ports are TCP ports, 1 to 65535, on which that container's task should listen.
 	Ports []uint32 `protobuf:"varint,3,rep,packed,name=ports,proto3" json:"ports,omitempty"`
 	// published are the published ports to check for conflicts with processes that listen on the host.
@@ -84,6 +86,13 @@ func (x *ExamineRequest) GetContainerId() string {
 		return x.ContainerId
 	}
 	return ""
+}
+
+func (x *ExamineRequest) GetLogUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LogUntil
+	}
+	return nil
 }
 
 func (x *ExamineRequest) GetPorts() []uint32 {
@@ -360,10 +369,11 @@ var File_why_v1_examine_proto protoreflect.FileDescriptor
 
 const file_why_v1_examine_proto_rawDesc = "" +
 	"\n" +
-	"\x14why/v1/examine.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16quorum/v1/quorum.proto\x1a\x10why/v1/why.proto\"\xa8\x01\n" +
+	"\x14why/v1/examine.proto\x12\x06why.v1\x1a\x12call/v1/call.proto\x1a\x18cluster/v1/service.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16quorum/v1/quorum.proto\x1a\x10why/v1/why.proto\"\xe1\x01\n" +
 	"\x0eExamineRequest\x12\x14\n" +
 	"\x05probe\x18\x01 \x01(\bR\x05probe\x12!\n" +
-	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x12\x14\n" +
+	"\fcontainer_id\x18\x02 \x01(\tR\vcontainerId\x127\n" +
+	"\tlog_until\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\blogUntil\x12\x14\n" +
 	"\x05ports\x18\x03 \x03(\rR\x05ports\x12.\n" +
 	"\tpublished\x18\x04 \x03(\v2\x10.cluster.v1.PortR\tpublished\x12\x17\n" +
 	"\apeer_id\x18\x14 \x01(\tR\x06peerId\"\xb6\x04\n" +
@@ -420,28 +430,29 @@ var (
 		(*ExamineRequest)(nil),        // 0: why.v1.ExamineRequest
 		(*ExamineResponse)(nil),       // 1: why.v1.ExamineResponse
 		(*Finding)(nil),               // 2: why.v1.Finding
-		(*v1.Port)(nil),               // 3: cluster.v1.Port
-		(*timestamppb.Timestamp)(nil), // 4: google.protobuf.Timestamp
+		(*timestamppb.Timestamp)(nil), // 3: google.protobuf.Timestamp
+		(*v1.Port)(nil),               // 4: cluster.v1.Port
 		(*v11.Replica)(nil),           // 5: quorum.v1.Replica
 		Cause(0),                      // 6: why.v1.Cause
 	}
 )
 
 var file_why_v1_examine_proto_depIdxs = []int32{
-	3, // 0: why.v1.ExamineRequest.published:type_name -> cluster.v1.Port
-	4, // 1: why.v1.ExamineResponse.received_at:type_name -> google.protobuf.Timestamp
-	4, // 2: why.v1.ExamineResponse.answered_at:type_name -> google.protobuf.Timestamp
-	4, // 3: why.v1.ExamineResponse.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	2, // 4: why.v1.ExamineResponse.findings:type_name -> why.v1.Finding
-	5, // 5: why.v1.ExamineResponse.replica:type_name -> quorum.v1.Replica
-	6, // 6: why.v1.Finding.cause:type_name -> why.v1.Cause
-	0, // 7: why.v1.ExamineService.Examine:input_type -> why.v1.ExamineRequest
-	1, // 8: why.v1.ExamineService.Examine:output_type -> why.v1.ExamineResponse
-	8, // [8:9] is the sub-list for method output_type
-	7, // [7:8] is the sub-list for method input_type
-	7, // [7:7] is the sub-list for extension type_name
-	7, // [7:7] is the sub-list for extension extendee
-	0, // [0:7] is the sub-list for field type_name
+	3, // 0: why.v1.ExamineRequest.log_until:type_name -> google.protobuf.Timestamp
+	4, // 1: why.v1.ExamineRequest.published:type_name -> cluster.v1.Port
+	3, // 2: why.v1.ExamineResponse.received_at:type_name -> google.protobuf.Timestamp
+	3, // 3: why.v1.ExamineResponse.answered_at:type_name -> google.protobuf.Timestamp
+	3, // 4: why.v1.ExamineResponse.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	2, // 5: why.v1.ExamineResponse.findings:type_name -> why.v1.Finding
+	5, // 6: why.v1.ExamineResponse.replica:type_name -> quorum.v1.Replica
+	6, // 7: why.v1.Finding.cause:type_name -> why.v1.Cause
+	0, // 8: why.v1.ExamineService.Examine:input_type -> why.v1.ExamineRequest
+	1, // 9: why.v1.ExamineService.Examine:output_type -> why.v1.ExamineResponse
+	9, // [9:10] is the sub-list for method output_type
+	8, // [8:9] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_why_v1_examine_proto_init() }

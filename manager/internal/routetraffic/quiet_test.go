@@ -75,17 +75,23 @@ func newSite(t *testing.T, seed uint64) *site {
 }
 
 func (s *site) send(client int, path string, result requesthistory.Result) {
+	s.sendThrough(s.proxies[s.IntN(len(s.proxies))], client, path, result)
+}
+
+func (s *site) sendThrough(proxy *requesthistory.History, client int, path string, result requesthistory.Result) {
 	time.Sleep(time.Millisecond)
 	addr := netip.AddrFrom4([4]byte{10, 0, byte(client >> 8), byte(client)})
-	s.proxies[s.IntN(len(s.proxies))].Add(requesthistory.Request{Client: addr, Method: http.MethodGet, Path: path, Result: result})
+	proxy.Add(requesthistory.Request{Client: addr, Method: http.MethodGet, Path: path, Result: result})
 	for len(s.recent) > 0 && time.Since(s.recent[0].at) > 30*time.Second {
 		s.recent = s.recent[1:]
 	}
 	s.recent = append(s.recent, pastRequest{time.Now(), result})
 }
 
+func (s *site) pause() { time.Sleep(s.gap/2 + time.Duration(s.Int64N(int64(s.gap)))) }
+
 func (s *site) visit(path string, result requesthistory.Result) {
-	time.Sleep(s.gap/2 + time.Duration(s.Int64N(int64(s.gap))))
+	s.pause()
 	s.send(s.IntN(s.visitors), path, result)
 }
 
@@ -148,24 +154,50 @@ func TestOutageLastsUntilASuccessAtAnyRate(t *testing.T) {
 	})
 }
 
+// A failure counts if its proxy has served the path or the client. Any other one looks like a scanner's.
 func TestLastingRiseIsReportedUntilItIsOver(t *testing.T) {
-	forEachSite(t, func(s *site) {
-		st, start := s.world.State, time.Now()
-		s.visitFor(12, 8*time.Minute, func(int) {
-			s.visit("/", served)
-			s.visit("/", served)
-			s.visit("/checkout", failed)
+	t.Run("a page that used to work", func(t *testing.T) {
+		forEachSite(t, func(s *site) {
+			for _, p := range s.proxies {
+				s.sendThrough(p, 0, "/checkout", served)
+			}
+			s.expectRise(func(client int) {
+				s.visit("/", served)
+				s.pause()
+				s.send(client, "/checkout", failed)
+			})
 		})
-		if traffic := s.measure(); traffic.Streak(st, s.route, time.Now()) != nil || traffic.HasRecovered(st, s.route, start, true) {
-			s.Error("a third of the requests is an outage, or a recovery")
-		}
-		s.expectFailing(true, "with a third of errors")
-		s.visitFor(30, 2*time.Minute, func(int) { s.visit("/", served) })
-		s.expectFailing(false, "after the errors")
-		if !s.measure().HasRecovered(st, s.route, start, true) {
-			s.Error("the rise never ends")
-		}
 	})
+	t.Run("a page that has never worked", func(t *testing.T) {
+		forEachSite(t, func(s *site) {
+			s.expectRise(func(client int) {
+				p := s.proxies[s.IntN(len(s.proxies))]
+				s.pause()
+				s.sendThrough(p, client, "/", served)
+				s.pause()
+				s.sendThrough(p, client, "/checkout", failed)
+			})
+		})
+	})
+}
+
+// expectRise alternates a success with a purchase, which has one success and one failure. The visitors take
+// turns, because the failures of a single client do not count.
+func (s *site) expectRise(purchase func(client int)) {
+	st, start := s.world.State, time.Now()
+	s.visitFor(12, 8*time.Minute, func(i int) {
+		s.visit("/", served)
+		purchase(i % s.visitors)
+	})
+	if traffic := s.measure(); traffic.Streak(st, s.route, time.Now()) != nil || traffic.HasRecovered(st, s.route, start, true) {
+		s.Error("a third of the requests is an outage, or a recovery")
+	}
+	s.expectFailing(true, "with a third of errors")
+	s.visitFor(30, 2*time.Minute, func(int) { s.visit("/", served) })
+	s.expectFailing(false, "after the errors")
+	if !s.measure().HasRecovered(st, s.route, start, true) {
+		s.Error("the rise never ends")
+	}
 }
 
 func TestHarmlessRequestsAreNoFailure(t *testing.T) {

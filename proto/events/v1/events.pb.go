@@ -859,8 +859,7 @@ type Milestone struct {
 	Last *Event `protobuf:"bytes,2,opt,name=last,proto3" json:"last,omitempty"`
 	// repeats counts the repetitions after the first event.
 	Repeats uint32 `protobuf:"varint,3,opt,name=repeats,proto3" json:"repeats,omitempty"`
-	// services and stacks are the sorted names of the workloads that used the event's node, volume, secret or config at
-	// the time.
+	// services and stacks are the sorted names of the workloads that used the event's node, volume or route at the time.
 	Services      []string `protobuf:"bytes,4,rep,name=services,proto3" json:"services,omitempty"`
 	Stacks        []string `protobuf:"bytes,5,rep,name=stacks,proto3" json:"stacks,omitempty"`
 	unknownFields protoimpl.UnknownFields

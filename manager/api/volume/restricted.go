@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/restrict"
+	"github.com/muster/muster/manager/internal/admit"
 	"github.com/muster/muster/manager/internal/volume/restriction"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -58,7 +59,12 @@ func (s *Server) defineRestrictedCopies(ctx context.Context, st *state.State, r 
 		}
 		definition := policy.CopySpec(Named(st, source).GetSpec(), target)
 		definition.Labels[restrict.AdminLabel] = "true"
-		creations, removals = append(creations, state.CreateVolume(definition, nil)), append(removals, state.RemoveVolume(target))
+		creation := state.CreateVolume(definition, nil)
+		if err := admit.Unattended(st, creation); err != nil {
+			return nil, err
+		}
+		creations = append(creations, creation)
+		removals = append(removals, state.RemoveVolume(target))
 	}
 	if len(creations) == 0 {
 		return func() {}, nil

@@ -24,8 +24,8 @@ type absoluteSource struct {
 	decision hostpath.Decision
 	// path is the source's path in the layout.
 	path string
-	// first is the first of the binds.
-	first value
+	// binds are the mounts of the source.
+	binds []value
 }
 
 // binds returns the binds of a workload and of its pre_start steps.
@@ -113,6 +113,7 @@ func addAbsoluteBind(p *project, workload, v value) {
 		}
 		p.absolute[host] = s
 	}
+	s.binds = append(s.binds, v)
 	constraints, _ := constraint.ParseAll(readPlacement(p, workload).GetConstraints()) // validated with the service
 	s.Mounts = append(s.Mounts, hostpath.Mount{
 		Service: workload.Key(), ReadOnly: mountPoint(v).GetReadOnly(), Global: isGlobal(workload), Idle: isIdle(workload), Constraints: constraints,
@@ -135,7 +136,7 @@ func isIdle(workload value) bool {
 
 func newAbsoluteSource(p *project, v value) *absoluteSource {
 	source := v.Get("source")
-	s := &absoluteSource{first: v, path: p.portablePath(source.Text(), v.Template()+source.Template())}
+	s := &absoluteSource{path: p.portablePath(source.Text(), v.Template()+source.Template())}
 	s.Host, s.Name = p.expand(source.Text()), projectvolume.Display(s.path)
 	s.OfClient = s.path != s.Host
 	s.Chosen = listedAction(p, s.Host)
@@ -210,16 +211,33 @@ func (s *absoluteSource) describeStored(deployed projectvolume.Deployed, task *c
 	return ""
 }
 
-// reportAbsoluteBinds reports each decision once, at the first mount of its source.
+// reportAbsoluteBinds reports each decision once. An error lists all mounts that it applies to.
 func reportAbsoluteBinds(p *project) {
-	for _, s := range p.absolute {
-		switch {
-		case s.decision.Action == hostpath.Reject:
-			s.first.Errorf("%s", s.decision.Message)
-		case s.decision.Message != "":
-			s.first.Warnf("%s", s.decision.Message)
+	rejected := make(map[string][]value)
+	for _, s := range sortedValues(p.absolute) {
+		switch d := s.decision; {
+		case d.Action == hostpath.Reject:
+			rejected[d.Message] = append(rejected[d.Message], s.binds...)
+		case d.Message != "":
+			s.binds[0].Warnf("%s", d.Message)
 		}
 	}
+	for message, mounts := range rejected {
+		rejectTogether(mounts, message)
+	}
+}
+
+// rejectTogether records one error at the first of some values, with the lines of the others.
+func rejectTogether(values []value, message string) {
+	slices.SortStableFunc(values, value.Compare)
+	var lines []string
+	for _, v := range values {
+		lines = append(lines, v.Where())
+	}
+	if others := slices.Compact(lines)[1:]; len(others) > 0 {
+		message += " (also at " + strings.Join(others, ", ") + ")"
+	}
+	values[0].Errorf("%s", message)
 }
 
 // labelOmittedBinds sets [hostdata.OmittedBindsLabel].

@@ -16,6 +16,10 @@ type position struct {
 	line int
 }
 
+func (p position) compare(other position) int {
+	return cmp.Or(cmp.Compare(p.file, other.file), cmp.Compare(p.line, other.line))
+}
+
 // format formats the position, with a relative path for a file under dir.
 func (p position) format(dir string) string {
 	if rel, err := filepath.Rel(dir, p.file); err == nil && filepath.IsLocal(rel) {
@@ -74,7 +78,7 @@ func (r *report) Warnings() []string { return r.lines(r.warnings) }
 
 func (r *report) lines(findings []finding) (lines []string) {
 	slices.SortFunc(findings, func(a, b finding) int {
-		return cmp.Or(cmp.Compare(a.file, b.file), cmp.Compare(a.line, b.line), cmp.Compare(a.text, b.text))
+		return cmp.Or(a.compare(b.position), cmp.Compare(a.text, b.text))
 	})
 	for _, f := range findings {
 		lines = append(lines, errtext.Line(errors.New(f.format(r.dir)+": "+f.text)))

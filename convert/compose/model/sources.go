@@ -176,7 +176,7 @@ func (s *sources) withBases(all, services []node) []node {
 
 // closestMatch returns the source item that a merged list item came from. The match is approximate, because merging
 // changes an item's index and expands its short syntax. closestMatch picks the item that shares the most words with
-// the "raw" argument and has the fewest other words.
+// the "raw" argument and has the fewest other words. A word counts only as often as "raw" has it.
 func (s *sources) closestMatch(items []node, raw any) (best []node) {
 	var wanted []string
 	mapScalars(raw, func(scalar any) any {
@@ -185,10 +185,11 @@ func (s *sources) closestMatch(items []node, raw any) (best []node) {
 	})
 	highest := math.MinInt
 	for _, item := range items {
-		score := 0
+		score, unmatched := 0, slices.Clone(wanted)
 		item.walk("", func(_ string, n node) {
 			for _, word := range words(s.text(n)) {
-				if slices.Contains(wanted, word) {
+				if i := slices.Index(unmatched, word); i >= 0 {
+					unmatched = slices.Delete(unmatched, i, i+1)
 					score++
 				} else {
 					score -= 2

@@ -183,6 +183,11 @@ func (v Value) Warnf(format string, args ...any) {
 // Where returns "FILE:LINE".
 func (v Value) Where() string { return v.model.sources.locate(v).format(v.model.dir) }
 
+// Compare orders values by file and line.
+func (v Value) Compare(other Value) int {
+	return v.model.sources.locate(v).compare(v.model.sources.locate(other))
+}
+
 // Describe returns "FILE:LINE: KEY PATH".
 func (v Value) Describe() string { return v.Where() + ": " + v.path() }
 

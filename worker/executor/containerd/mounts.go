@@ -145,7 +145,7 @@ func checkMissingSource(source string, create bool) error {
 	switch {
 	case source == "/var/run/docker.sock" || source == "/run/docker.sock": // a directory in its place would not help
 		return fmt.Errorf("bind source path does not exist: %s; the node serves Docker's API at /run/muster/docker.sock: "+
-			`mount that path instead, or set "docker-socket: %[1]s" in the daemon's configuration`, source)
+			"mount that path instead", source)
 	case !create:
 		return fmt.Errorf("bind source path does not exist: %s; mount a volume instead, which gets backups, or create it on the node, "+
 			"or set bind.create_host_path in a compose file or bind-create-src in a mount", source)

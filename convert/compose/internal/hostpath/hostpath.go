@@ -113,6 +113,10 @@ func (q query) decide() Decision {
 		return Decision{Action: Reject, Message: q.Name + " is a socket or an interface of the kernel: remove it from x-muster.data and x-muster.upload"}
 	case q.Chosen != nil:
 		return Decision{Action: *q.Chosen}
+	case isDockerSocket(q.Host) && !q.idle && eligible.isAbsent():
+		// The daemon option docker-socket would work too, but a server that replaces a lost one does not have it.
+		return Decision{Action: Reject, Message: "no node has Docker's socket, but the nodes serve its API at /run/muster/docker.sock: " +
+			"mount that path instead, and keep the target"}
 	case q.IsBound:
 		return q.decideBound(eligible)
 	case q.Moved != "" && (cannotBind || eligible.isAbsent()):
@@ -180,9 +184,6 @@ func (q query) decideMissing() Decision {
 	switch {
 	case len(all.found) > 0:
 		return q.rejectElsewhere(q.Mounts[0])
-	case isDockerSocket(q.Host):
-		return q.reject("exists on no node, but the nodes serve Docker's API at /run/muster/docker.sock: mount that path instead, "+
-			`or set "docker-socket: %s" in the daemon's configuration`, q.Host)
 	case isInterface(q.Host), isProgram(q.Host):
 		return q.reject("exists on no node, and a volume cannot replace it: provide it on the node, or remove the mount; " +
 			"for an empty directory, set bind.create_host_path")

@@ -74,7 +74,7 @@ func findHostPaths(ctx context.Context, env *command.Env, name string, paths []s
 	case errdefs.IsPermissionDenied(err):
 		return project.Hosts{Denied: true}, nil
 	case err != nil:
-		return project.Hosts{}, fmt.Errorf("cannot look for the sources of bind mounts on the nodes: %w", err)
+		return project.Hosts{}, fmt.Errorf("cannot look for bind sources and devices on the nodes: %w", err)
 	}
 	reports := make(map[string]*systempb.NodePaths)
 	for _, report := range r.GetNodes() {

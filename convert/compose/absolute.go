@@ -78,25 +78,45 @@ func (p *project) portablePath(written, original string) string {
 	return p.expand(written)
 }
 
-// decideAbsoluteBinds decides for each absolute source whether it stays a path of the nodes.
-func decideAbsoluteBinds(p *project) {
+// queryHosts looks for the undecided absolute sources and the devices on the nodes.
+func queryHosts(p *project) projectvolume.Hosts {
+	var queried []string
+	for _, s := range p.absolute {
+		if s.Chosen == nil && path.IsAbs(s.Host) {
+			queried = append(queried, s.Host)
+		}
+	}
+	for _, workload := range p.Workloads() {
+		for _, v := range hostDevices(workload) {
+			queried = append(queried, devicePath(v))
+		}
+	}
+	slices.Sort(queried)
+	return p.deploy.Hosts(p.name, slices.Compact(queried))
+}
+
+func addAbsoluteBinds(p *project) {
 	for _, workload := range p.Workloads() {
 		for _, v := range binds(workload) {
 			addAbsoluteBind(p, workload, v)
 		}
 	}
+}
+
+// decideAbsoluteBinds decides for each absolute source whether it stays a path of the nodes.
+func decideAbsoluteBinds(p *project, hosts projectvolume.Hosts) {
 	var sources []*hostpath.Source
-	var queried []string
 	for _, s := range sortedValues(p.absolute) {
 		sources = append(sources, &s.Source)
-		if s.Chosen == nil && path.IsAbs(s.Host) {
-			queried = append(queried, s.Host)
-		}
 	}
-	hosts := p.deploy.Hosts(p.name, queried)
 	for i, d := range hostpath.Decide(sources, hosts) {
 		p.absolute[sources[i].Host].decision = d
 	}
+}
+
+func constraintsOf(p *project, workload value) []constraint.Constraint {
+	constraints, _ := constraint.ParseAll(readPlacement(p, workload).GetConstraints()) // validated with the service
+	return constraints
 }
 
 func addAbsoluteBind(p *project, workload, v value) {
@@ -114,9 +134,9 @@ func addAbsoluteBind(p *project, workload, v value) {
 		p.absolute[host] = s
 	}
 	s.binds = append(s.binds, v)
-	constraints, _ := constraint.ParseAll(readPlacement(p, workload).GetConstraints()) // validated with the service
 	s.Mounts = append(s.Mounts, hostpath.Mount{
-		Service: workload.Key(), ReadOnly: mountPoint(v).GetReadOnly(), Global: isGlobal(workload), Idle: isIdle(workload), Constraints: constraints,
+		Service: workload.Key(), ReadOnly: mountPoint(v).GetReadOnly(), Global: isGlobal(workload), Idle: isIdle(workload),
+		Constraints: constraintsOf(p, workload),
 	})
 	switch create := v.Get("bind", "create_host_path"); {
 	case !create.IsSet() || s.Chosen != nil:

@@ -37,14 +37,19 @@ func listedPaths(p *project, key string) (paths []string) {
 	return paths
 }
 
-// planBinds decides how the binds reach the nodes. It must run before the services are read.
+// planBinds decides how the binds reach the nodes, and checks the devices. It must run before the services are read.
 func planBinds(p *project) {
 	checkListedPaths(p)
 	if p.isolated {
 		return
 	}
 	if !p.bindHost {
-		decideAbsoluteBinds(p)
+		addAbsoluteBinds(p)
+	}
+	hosts := queryHosts(p)
+	checkDevices(p, hosts)
+	if !p.bindHost {
+		decideAbsoluteBinds(p, hosts)
 		planLayout(p)
 	}
 	keepHostPaths(p)

@@ -10,7 +10,7 @@ import (
 // Deploy connects the translation of compose files to the command that deploys them.
 type Deploy struct {
 	// Lookup returns the current state of a stack, which need not exist. The translation calls it only if the files
-	// have a bind mount, and may call it repeatedly.
+	// have a bind mount or a device, and may call it repeatedly.
 	Lookup func(stack string) Deployed
 	// FindPaths looks for absolute paths on the nodes. The translation calls it at most once.
 	FindPaths func(stack string, paths []string) Hosts

@@ -50,7 +50,7 @@ func devices(ctx context.Context, s *specs.Spec, c *clusterpb.ContainerSpec) err
 func resolveDevice(name string) (path string, err error) {
 	path, err = filepath.EvalSymlinks(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", errtext.Invalidf("this node has no device %s", name)
+		return "", errtext.Invalidf("this node has no device %s: remove it from the container's devices, or use a node that has it", name)
 	}
 	return path, err
 }

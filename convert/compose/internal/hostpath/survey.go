@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -22,6 +23,11 @@ type survey struct {
 // isAbsent reports whether there are nodes, and each has reported that the path is missing.
 func (s survey) isAbsent() bool {
 	return len(s.missing) > 0 && len(s.found)+len(s.down)+len(s.unknown) == 0
+}
+
+// IsAbsent reports whether there are nodes that meet the constraints, and each has reported that a path is missing.
+func IsAbsent(host string, constraints []constraint.Constraint, hosts project.Hosts) bool {
+	return query{Source: &Source{Host: host}, hosts: hosts}.survey(Mount{Constraints: constraints}).isAbsent()
 }
 
 // survey covers the nodes that meet the constraints of any of the mounts.

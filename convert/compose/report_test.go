@@ -1,0 +1,71 @@
+package compose_test
+
+import (
+	"fmt"
+	"regexp"
+	"testing"
+
+	"github.com/muster/muster/convert/compose"
+	"github.com/muster/muster/internal/volume/project"
+)
+
+// A problem that several lines share is one error, which lists each of them.
+func TestMissingHostPathsAreOneError(t *testing.T) {
+	for text, want := range map[string]string{
+		`services:
+  z:
+    image: a
+    volumes:
+      - /var/run/docker.sock:/a:ro
+      - /var/run/docker.sock:/var/run/docker.sock
+  a: &a
+    image: a
+    volumes: [/run/docker.sock:/a]
+  b: *a
+`: `stdin:5: services.z.volumes: .* /run/muster/docker.sock: .* \(also at stdin:6, stdin:9\)`,
+		`services:
+  a:
+    image: a
+    devices:
+      - /dev/dri:/dev/dri
+      - /dev/apex_0:/dev/apex_0
+      - vendor.com/fpga=0
+      - /dev/video11
+`: `stdin:6: services.a.devices: no node .* /dev/apex_0, /dev/video11: remove .* \(also at stdin:8\)`,
+	} {
+		deploy := &project.Deploy{Lookup: func(string) project.Deployed { return *newState() }, FindPaths: bindTrial{nodes: "/dev/dri"}.hosts}
+		_, err := compose.Load(project.WithDeploy(t.Context(), deploy), fromText(t.TempDir(), text))
+		if !regexp.MustCompile("^" + want + "$").MatchString(fmt.Sprint(err)) {
+			t.Errorf("got %v\nwant %s", err, want)
+		}
+	}
+}
+
+// A new server lacks the daemon option that provided the socket on the lost one.
+func TestLostDockerSocketIsRejected(t *testing.T) {
+	const mounts = "/var/run/docker.sock:/a"
+	state := newState()
+	bindTrial{mounts: mounts, nodes: "/docker.sock", want: "host /var/run/docker.sock"}.run(t, state)
+	bindTrial{mounts: mounts, want: "error .* /run/muster/docker.sock: mount that path instead, and keep the target"}.run(t, state)
+}
+
+func TestDevicesAreLookedUp(t *testing.T) {
+	const device = "devices: [/dev/x], "
+	for _, b := range []bindTrial{
+		{more: device, nodes: "|/dev/x"},
+		{more: device, nodes: "|down"},
+		{more: device, nodes: "old"},
+		{more: device, denied: true},
+		{more: device + "scale: 0"},
+		{more: device, lists: "bind: host", want: "error no node .*"},
+		{more: device + onFirstNode, nodes: "|/dev/x", want: "error no node .*"},
+		{more: "pre_start: [{image: b, " + device + "}]", want: "error no node .*"},
+	} {
+		b.run(t, newState())
+	}
+
+	// A device that is unplugged must not block the deploy of the other services.
+	state := newState()
+	bindTrial{more: device, nodes: "/dev/x"}.run(t, state)
+	bindTrial{more: device, want: "no node .* /dev/x, so new tasks cannot start.*"}.run(t, state)
+}

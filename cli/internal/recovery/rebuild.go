@@ -85,10 +85,14 @@ func (b *Rebuild) Run(ctx context.Context, env *command.Env, source string, host
 		return err
 	}
 	r, err := awaitOutcome(ctx, env, b.response.GetPreview(), b.previews(env), "Not running")
-	if err == nil && len(r.failed) > 0 {
-		return errors.New(`the cluster is restored, but not everything is back yet: add the other nodes, and see "muster findings"`)
+	if err != nil || len(r.failed) == 0 {
+		return err
 	}
-	return err
+	remedy := `see "muster findings"`
+	if hadSeveralNodes(b.response) {
+		remedy = "add the other nodes, and " + remedy
+	}
+	return errors.New("the cluster is restored, but not everything is back yet: " + remedy)
 }
 
 // Read returns the decrypted backup in source, its location, and the access key of that location.

@@ -133,7 +133,7 @@ func (o *restoreOptions) apply(ctx context.Context, env *command.Env, client rec
 
 // announce prints the result and the unlock key, because the key from the backup may not be the user's latest one.
 func (o *restoreOptions) announce(ctx context.Context, env *command.Env, r *recoverypb.RestoreResponse) error {
-	fmt.Fprint(env.Out, o.result(r.GetNodeId()))
+	fmt.Fprint(env.Out, o.result(r))
 	if !r.GetAutolock() {
 		return nil
 	}
@@ -141,8 +141,8 @@ func (o *restoreOptions) announce(ctx context.Context, env *command.Env, r *reco
 }
 
 // result describes the restored cluster, and the next steps.
-func (o *restoreOptions) result(nodeID string) string {
-	next := NextSteps
+func (o *restoreOptions) result(r *recoverypb.RestoreResponse) string {
+	nodeID, next := r.GetNodeId(), NextSteps
 	switch {
 	case o.isolated:
 		return fmt.Sprintf("Restored an isolated copy with node %s as its manager. \"muster swarm leave --force\" discards it.\n", nodeID)
@@ -150,12 +150,17 @@ func (o *restoreOptions) result(nodeID string) string {
 		return fmt.Sprintf("Started a rehearsal on node %s. Its containers can reach other hosts.\n%s", nodeID, endRehearsalMessage)
 	case o.rehearse:
 		return fmt.Sprintf("Started a rehearsal on node %s. No container on this host can reach another host.\n%s", nodeID, endRehearsalMessage)
+	case o.removeUnreachable && !hadSeveralNodes(r):
+		next = ""
 	case o.removeUnreachable:
 		next = "Add hosts with \"muster node add\" or \"muster swarm join-token\", and give them the labels of the removed nodes.\n"
 	}
 	return fmt.Sprintf("Restored the cluster with node %s as its only manager.\n%s", nodeID, next) +
 		"Join tokens and credentials were restored from the backup: repeat any rotation or revocation made since.\n"
 }
+
+// hadSeveralNodes reports whether the restored cluster had several nodes. The restoring node replaces one of them.
+func hadSeveralNodes(r *recoverypb.RestoreResponse) bool { return len(r.GetPreview().GetNodes()) > 1 }
 
 // awaitData follows the restore of the volumes and images for as long as it needs no further command.
 func awaitData(ctx context.Context, env *command.Env, p *recoverypb.Preview, detach, prompt bool) (err error) {

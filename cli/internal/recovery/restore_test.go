@@ -45,3 +45,12 @@ func TestRestoreOnOlderDaemon(t *testing.T) {
 		t.Errorf("--remove-unreachable: %v, want advice to upgrade", err)
 	}
 }
+
+func TestRestoreAdvisesHostsOnlyIfThereWereSeveral(t *testing.T) {
+	for nodes, want := range map[int]bool{1: false, 2: true} {
+		r := &recoverypb.RestoreResponse{Preview: &recoverypb.Preview{Nodes: make([]*recoverypb.NodeReport, nodes)}}
+		if got := (&restoreOptions{removeUnreachable: true}).result(r); strings.Contains(got, "Add hosts") != want {
+			t.Errorf("%d nodes: %s", nodes, got)
+		}
+	}
+}

@@ -77,7 +77,7 @@ func (o *deployOptions) chooseImports(ctx context.Context, env *command.Env, nam
 	}
 	if !o.importData && !o.prompts(env) {
 		return nil, errtext.Preconditionf("this computer has data in %s, which the stack stores in a new volume: %s; "+
-			"for configuration or code, add :ro to the mount", stackplan.List(paths), dataRemedy)
+			"for configuration or code, list the path in x-muster.upload", stackplan.List(paths), dataRemedy)
 	}
 	for _, v := range o.from.paths.Volumes {
 		if !hasNewData(v) {

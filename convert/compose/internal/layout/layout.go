@@ -160,7 +160,8 @@ func (l *Layout) looksLikeData(p string, found local) bool {
 	anyTarget := func(is func(string) bool) bool {
 		return slices.ContainsFunc(l.mounts[p], func(m Mount) bool { return is(path.Clean(m.Target)) })
 	}
-	hasDataNames := hasDataName(p) || hasDataParent(p) || anyTarget(hasDataName)
+	// Projects also ship code and configuration below ./volumes, so a parent's name is not enough.
+	hasDataNames := hasDataName(p) || hasDataParent(p) && found.mayHaveState || anyTarget(hasDataName)
 	// Docker creates a missing directory as root, and an entrypoint changes its owner in order to write to it.
 	hasHints := !anyTarget(isConfigTarget) && (hasDataNames || ownersDiffer(l.abs(p), l.in.Dir))
 	return anyTarget(isDataTarget) || !found.isSource && (found.database != "" || found.unreadable || found.large || hasHints)

@@ -52,6 +52,15 @@ func TestWrittenDirectoriesBecomeVolumes(t *testing.T) {
 		{"volumes/chat/config/config.json", "./volumes/chat/config:/chat/config", "import"},
 		{"data/nginx/default.conf", "./data/nginx:/etc/nginx/conf.d", "upload"},
 		{"data/app/package.json", "./data/app:/app", "upload"},
+		{"volumes/fn/main/index.ts volumes/fn/deno.jsonc", "./volumes/fn:/home/deno/functions", "upload"},
+		{"volumes/box/conf/config.yaml volumes/box/conf/config.yaml.example", "./volumes/box/conf:/conf", "upload"},
+		{"volumes/box/deps/python-requirements.txt", "./volumes/box/deps:/deps", "upload"},
+		{"volumes/box/config.yaml volumes/box/state.json", "./volumes/box:/box", "import"},
+		{"volumes/box/config.yaml", "./volumes/box:/box/data", "import"},
+		{"volumes/dumps/monday.sql", "./volumes/dumps:/dumps", "import"},
+		{"volumes/wiki/home.md", "./volumes/wiki:/pages", "import"},
+		{"auth/configuration.yml", "./auth:/config", "import"},
+		{"auth/configuration.yml", "./auth:/config:ro", "upload"},
 		{"db/migrations/1.sql", "./db/migrations:/migrations", "upload"},
 	} {
 		if got := decide(checkout(t, tt.files), tt.mount); got != tt.want {
@@ -62,13 +71,13 @@ func TestWrittenDirectoriesBecomeVolumes(t *testing.T) {
 
 func TestDirectoryOfAnotherUserIsData(t *testing.T) {
 	dir := checkout(t, "config/settings.xml")
-	if got := decide(dir, "./config:/config"); got != "upload" {
+	if got := decide(dir, "./config:/app/config"); got != "upload" {
 		t.Errorf("the user's own directory: got %s, want upload", got)
 	}
 	if err := os.Chown(filepath.Join(dir, "config"), os.Geteuid()+1, -1); err != nil {
 		t.Skipf("this user cannot change owners: %v", err)
 	}
-	for mount, want := range map[string]string{"./config:/config": "import", "./config:/config:ro": "upload", "./config:/etc/app": "upload"} {
+	for mount, want := range map[string]string{"./config:/app/config": "import", "./config:/app/config:ro": "upload", "./config:/etc/app": "upload"} {
 		if got := decide(dir, mount); got != want {
 			t.Errorf("%s: got %s, want %s", mount, got, want)
 		}

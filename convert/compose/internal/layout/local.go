@@ -18,6 +18,8 @@ type local struct {
 	missing, isFile bool
 	// hasFiles is true unless the path is missing, is an empty file, or has only directories and placeholders.
 	hasFiles bool
+	// mayHaveState is true if a directory has a file that is neither code nor configuration.
+	mayHaveState bool
 	// database is the relative path of a database's file.
 	database string
 	// unreadable is true if the user may not list a directory, which is typical after a container has written it.
@@ -76,6 +78,7 @@ func (l *Layout) inspectContent(p string, skip []string) local {
 func (l *local) addFile(name string, d fs.DirEntry) int64 {
 	const header = 512
 	l.hasFiles = true
+	l.mayHaveState = l.mayHaveState || !isAuthoredFile(path.Base(name))
 	if isDatabaseFile(path.Base(name)) {
 		l.database = name
 	}

@@ -25,13 +25,17 @@ const (
 	fileExtensions = ".conf .cfg .cnf .config .ini .env .toml .yaml .yml .json .hjson .xml .properties .txt .csv .sql .sh .py .js .php .rb .exs " +
 		".html .css .png .svg .ico .pem .crt .key .pub .htpasswd .template .sock .log"
 	fileNames = "caddyfile corefile dockerfile"
+	// authoredExtensions and authoredNames identify code and handwritten configuration. They omit the formats in which
+	// applications store state, dumps or documents, such as JSON, XML, SQL and Markdown.
+	authoredExtensions = ".ts .tsx .js .mjs .cjs .py .rb .php .lua .exs .sh .conf .cfg .cnf .env .toml .yaml .yml .jsonc .example .sample .template .tpl"
+	authoredNames      = "deno.json deno.lock import_map.json package.json tsconfig.json readme.md " + fileNames
 	// dataWords are the names of directories in which applications store their state.
 	dataWords = "data db database storage uploads"
 	// dataParents are the names of directories that have one data directory for each service. A directory named db or
 	// database often has migrations instead.
 	dataParents = "data appdata volumes"
 	// dataTargets are the directories outside /var/lib to which images write their state.
-	dataTargets = "/data /etc/letsencrypt /etc/pihole /etc/wireguard"
+	dataTargets = "/config /data /etc/letsencrypt /etc/pihole /etc/wireguard"
 )
 
 func isListed(list, word string) bool {
@@ -44,6 +48,10 @@ func isDatabaseFile(name string) bool {
 
 // isDataFile reports whether the name of a mounted file shows that the container writes to it.
 func isDataFile(name string) bool { return isDatabaseFile(name) || path.Ext(name) == ".log" }
+
+func isAuthoredFile(name string) bool {
+	return isListed(authoredExtensions, path.Ext(name)) || isListed(authoredNames, name) || strings.HasSuffix(name, "requirements.txt")
+}
 
 // IsFileName reports whether the last element of a path is the usual name of a file.
 func IsFileName(p string) bool {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/convert/compose/internal/hostpath"
 	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/flags"
+	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	"github.com/muster/muster/proto/file"
@@ -47,11 +49,41 @@ func (p *project) sourceOfBind(bind value) string {
 	return s.Name
 }
 
-// copyBind converts a project bind to a config tree. The copies on the nodes are read-only, because writes to them
-// would be lost.
+// writableMode makes a node give each container its own writable copy of a config tree. Some programs, such as MySQL,
+// ignore a configuration file that all users can write to.
+const writableMode uint32 = 0o644
+
+// uploadReference returns the reference with which a bind mounts the upload of source.
+func uploadReference(p *project, bind value, source, target string) *clusterpb.FileReference {
+	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: target}
+	if mountPoint(bind).GetReadOnly() {
+		return ref
+	}
+	ref.Mode = new(writableMode)
+	if at := layout.Path(source); !slices.Contains(listedPaths(p, "upload"), at) {
+		p.writableUploads[at] = append(p.writableUploads[at], bind)
+	}
+	return ref
+}
+
+// warnOfWritableUploads adds one warning for all uploads whose writes the user may expect to last.
+func warnOfWritableUploads(p *project) {
+	if len(p.writableUploads) == 0 {
+		return
+	}
+	var paths []string
+	for _, at := range slices.Sorted(maps.Keys(p.writableUploads)) {
+		paths = append(paths, projectvolume.Display(at))
+	}
+	first := slices.MinFunc(slices.Concat(sortedValues(p.writableUploads)...), value.Compare)
+	first.Warnf("each container gets its own copy of %s, and loses its writes when it restarts; "+
+		"to keep or share the writes to a path, list it in x-muster.data, and otherwise in x-muster.upload, or add :ro", strings.Join(paths, ", "))
+}
+
+// copyBind converts a project bind to a config tree.
 func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target := p.sourceOfBind(v), v.Get("target")
-	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
+	ref := uploadReference(p, v, source, parse(target, flags.MountTarget, target.Text()))
 	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
 	if !p.mayRead(v, "use a config, a named volume, or an absolute path on the nodes") {
 		return ref
@@ -101,12 +133,9 @@ func reportUpload(p *project, v value, upload layout.Upload) {
 		v.Warnf("%s does not exist, so an empty directory is mounted", source)
 	case hidden != nil:
 		v.Warnf("%s is copied to the nodes, and hides any version in volume %s; to mount that version, list the path in x-muster.data", source, hidden.Name)
-	case readOnly:
-	case upload.Database != "":
-		v.Errorf("%s contains the database file %s, but its copies on the nodes are read-only; add :ro, or list the database's directory in x-muster.data",
+	case upload.Database != "" && !readOnly:
+		v.Errorf("%s contains the database file %s, but writes to its copies on the nodes are not kept; add :ro, or list the database's directory in x-muster.data",
 			source, upload.Database)
-	case !slices.Contains(listedPaths(p, "upload"), layout.Path(source)):
-		v.Warnf("%s is copied to the nodes and mounted read-only; add :ro, or list it in x-muster.data if it is written to", source)
 	}
 }
 

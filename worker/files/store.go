@@ -170,14 +170,15 @@ func write(path string, content []byte, ref *clusterpb.FileReference) error {
 	return os.Rename(half, path)
 }
 
-// Make creates the files that a task's container sees and returns their read-only bind mounts.
+// Make creates the files that a task's container sees and returns their read-only bind mounts. It omits those of
+// [Store.MakeWritable].
 // Fetch must have been called, and the templates in t's spec must already be expanded.
 func (s *Store) Make(t *clusterpb.Task, node template.Node) (mounts []specs.Mount, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	refs := pod.Main(t.GetSpec()).GetFiles()
 	for n, ref := range refs {
-		if ref.GetEnv() {
+		if ref.GetEnv() || isWritable(t, n) {
 			continue
 		}
 		if err := s.make(t, node, n); err != nil {

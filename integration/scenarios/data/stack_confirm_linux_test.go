@@ -46,7 +46,7 @@ func TestDeployPromptsOnATerminal(t *testing.T) {
 		"the last route":     {web(route), "", web(""), "", "a.test loses its last route"},
 		"a pruned route":     {web(route), "", "services: {db: {image: redis}}", "--prune", "a.test loses its last route"},
 		"a renamed volume":   {web("volumes: ['data:/d']"), "", web("volumes: ['other:/d']"), "", "/d moves from volume s_data to volume s_other"},
-		"a bind that's sent": {web("volumes: ['./media:/m']"), "--bind host", web("volumes: ['./media:/m']"), "--bind config", "to a read-only config"},
+		"a bind that's sent": {web("volumes: ['./media:/m']"), "--bind host", web("volumes: ['./media:/m']"), "--bind config", "to a config"},
 		"a new password":     {db("first"), "", db("second"), "", "the password in MYSQL_ROOT_PASSWORD changes"},
 
 		"the same command": {web("volumes: ['./media:/m'], " + route), "--bind host", web("volumes: ['./media:/m'], " + route), "--bind host", ""},

@@ -73,7 +73,7 @@ func sourceAt(t *clusterpb.TaskSpec, container, target string) string {
 		}
 		for _, f := range c.GetFiles() {
 			if f.GetKind() == file.Config && path.Join("/", f.GetTarget()) == path.Clean(target) {
-				return "a read-only config"
+				return "a config"
 			}
 		}
 	}

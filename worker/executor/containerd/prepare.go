@@ -233,7 +233,7 @@ func (x *Executor) spec(ctx context.Context, r executor.Request, node template.N
 	if err != nil {
 		return nil, err
 	}
-	secrets, err := x.cfg.Files.Make(t, node)
+	secrets, err := x.makeFiles(t, node, user)
 	if err != nil {
 		return nil, err
 	}

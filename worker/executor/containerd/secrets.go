@@ -3,6 +3,7 @@ package containerd
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/executor"
 	"github.com/muster/muster/worker/images"
 	"github.com/muster/muster/worker/internal/withhold"
@@ -21,6 +23,17 @@ func (x *Executor) RefreshFiles(ctx context.Context, r executor.Request) error {
 	node := x.node
 	node.IP = r.NodeIP
 	return x.cfg.Files.Refresh(ctx, r.Task, node)
+}
+
+// makeFiles creates a container's secrets and configs, and returns their mounts. The writable ones are removed with the
+// container's directory.
+func (x *Executor) makeFiles(t *clusterpb.Task, node template.Node, user specs.User) ([]specs.Mount, error) {
+	readOnly, err := x.cfg.Files.Make(t, node)
+	if err != nil {
+		return nil, err
+	}
+	writable, err := x.cfg.Files.MakeWritable(t, filepath.Join(x.taskDir(t.GetId()), "configs"), user)
+	return slices.Concat(readOnly, writable), err
 }
 
 // withholdSecrets moves the arguments and variables that may derive from a secret out of the OCI spec, to the tmpfs of

@@ -2,6 +2,7 @@ package containerd_test
 
 import (
 	"context"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"testing"
@@ -9,15 +10,20 @@ import (
 	"github.com/muster/muster/proto/file"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/configtree"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 	"github.com/muster/muster/proto/pod"
 )
 
-// fetchFile returns the template "ID of SERVICE" as the content of a secret or config. There are two exceptions: the
-// file with the ID "script" is a shell script, and the content of "env" and "tree" comes from podFile.
+// fetchFile returns the template "ID of SERVICE" as the content of a secret or config. There are exceptions: the file
+// with the ID "script" is a shell script, "upload" is a tree, and the content of "env" and "tree" comes from podFile.
 func fetchFile(_ context.Context, r *dispatchpb.FetchFileRequest) (*dispatchpb.FetchFileResponse, error) {
 	if id := r.GetFileId(); id == "env" || id == "tree" {
 		content, err := podFile(id)
+		return &dispatchpb.FetchFileResponse{Content: content}, err
+	}
+	if r.GetFileId() == "upload" {
+		content, err := configtree.Encode([]configtree.Entry{{Path: ".", Type: fs.ModeDir, Executable: true}, {Path: "site.in", Content: []byte("site\n")}})
 		return &dispatchpb.FetchFileResponse{Content: content}, err
 	}
 	if r.GetFileId() == "script" {
@@ -68,5 +74,50 @@ alone
 	}
 	if left, err := os.ReadDir(filepath.Join(n.dir, "run", "secrets")); err != nil || len(left) > 0 {
 		t.Errorf("leftover secrets of the task: %v, %v", left, err)
+	}
+}
+
+// TestWritableConfigTree checks that each container gets a fresh copy, which its user can change.
+func TestWritableConfigTree(t *testing.T) {
+	n := startNode(t)
+	n.busybox(t, box)
+	const script = `exec 2>&1; cd /conf; ls; stat -c '%a %u:%g' . site.in
+cp site.in site.conf; cat site.conf; echo more >> site.in; cat site.in /ro/site.in; chmod 700 .; touch /ro/x /secret/x; true`
+	const want = `key
+site.in
+755 33:34
+644 33:34
+site
+site
+more
+site
+touch: /ro/x: Read-only file system
+touch: /secret/x: Read-only file system
+`
+	one := task(box, script, func(s *clusterpb.TaskSpec) {
+		pod.Main(s).User = "33:34"
+		pod.Main(s).Files = []*clusterpb.FileReference{
+			{Kind: file.Config, Name: "conf", Mode: new(uint32(0o644))},
+			{Kind: file.Config, Name: "conf", Target: "/ro"},
+			{Kind: file.Secret, Name: "tree", Target: "/secret", Mode: new(uint32(0o644))},
+			{Kind: file.Secret, Name: "key", Target: "/conf/key"},
+		}
+	})
+	one.Files = []*clusterpb.ResolvedFile{
+		{Kind: file.Config, Name: "conf", FileId: "upload", Revision: 1, Tree: true},
+		{Kind: file.Secret, Name: "tree", FileId: "upload", Revision: 1, Tree: true},
+		{Kind: file.Secret, Name: "key", FileId: "f1", Revision: 1},
+	}
+	if got := n.output(t, one); got != want {
+		t.Errorf("printed\n%s\nwant\n%s", got, want)
+	}
+	if err := n.Reset(t.Context(), one.GetId()); err != nil {
+		t.Fatal(err)
+	}
+	if got := n.output(t, one); got != want+want {
+		t.Errorf("after a restart, the log has\n%s\nwant this twice:\n%s", got, want)
+	}
+	if err := n.Release(t.Context(), one.GetId()); err != nil {
+		t.Error(err)
 	}
 }

@@ -19,7 +19,7 @@ type Action int
 const (
 	// Keep mounts the path from the task's node.
 	Keep Action = iota
-	// Convert treats the path like a relative one: it becomes a volume or a read-only copy.
+	// Convert treats the path like a relative one: it becomes a volume or an upload.
 	Convert
 	// Omit removes the mounts.
 	Omit

@@ -32,6 +32,12 @@ services:
     init: true
     command: busybox sleep 1000
     volumes: ["./data/db/main:/db", "./data/app.conf:/app.conf", ".:/src:ro"]
+  proxy:
+    image: probe:1
+    init: true
+    command: [sh, -ec, "busybox chown -R 33 /conf.d /one.conf; busybox cp /conf.d/site.template /conf.d/site.conf; busybox sleep 1000"]
+    healthcheck: {test: [CMD, busybox, test, -e, /conf.d/site.conf], interval: 1s}
+    volumes: ["./volumes/conf.d:/conf.d", "./one.conf:/one.conf"]
   reader:
     image: probe:1
     volumes: ["./data:/data:ro"]
@@ -60,6 +66,8 @@ func TestProjectDataBehavesLikeABindMount(t *testing.T) {
 		}
 	}
 	write("data/app.conf", "one")
+	write("volumes/conf.d/site.template", "one")
+	write("one.conf", "one")
 	if err := os.Chown(write("imported/rows.db", "rows"), 1000, 1001); err != nil {
 		t.Fatal(err)
 	}
@@ -71,8 +79,12 @@ func TestProjectDataBehavesLikeABindMount(t *testing.T) {
 	expect("app", "busybox stat -c %u:%g:%a /imported/rows.db; busybox stat -c %u /srv /srv/db/main", "1000:1001:640 1000 999")
 	expect("published", "echo c >/config/c; busybox ls /media; test ! -e /absent; busybox grep -c ^root: /host-users", "1")
 
+	expect("proxy", "echo more >>/one.conf; busybox cat /one.conf /conf.d/site.conf", "onemore one")
+
 	write("data/app.conf", "two")
+	write("volumes/conf.d/site.template", "two")
 	manager.MustMuster(deploy...)
+	expect("proxy", "busybox cat /one.conf; echo; busybox cat /conf.d/site.conf", "one two")
 	expect("app", "busybox cat /srv/a /app.db /srv/app.conf", "a b two")
 	manager.MustMuster("service", "update", "--force", "--quiet", "p_published")
 	expect("published", "busybox cat /config/c", "c")

@@ -2,6 +2,7 @@ package morning
 
 import (
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"os"
@@ -48,4 +49,20 @@ func (m mailServer) receiverURL() string {
 
 func (m mailServer) get(path string) (string, error) {
 	return m.host.Get("http://" + netip.AddrPortFrom(m.host.Addr, 8025).String() + path)
+}
+
+type message struct{ ID, Subject, Text, HTML string }
+
+func (m mailServer) messages(t *testing.T) []message {
+	t.Helper()
+	var list struct{ Messages []message }
+	if err := json.Unmarshal([]byte(story.Try(m.get("/api/v1/messages?limit=1000")).Must(t)), &list); err != nil {
+		t.Fatal(err)
+	}
+	for i, summary := range list.Messages {
+		if err := json.Unmarshal([]byte(story.Try(m.get("/api/v1/message/"+summary.ID)).Must(t)), &list.Messages[i]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return list.Messages
 }

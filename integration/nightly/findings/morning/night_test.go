@@ -15,6 +15,9 @@ import (
 	"github.com/muster/muster/integration/pack"
 )
 
+// firstCrash is logged by the first crash of the loop. The later ones complain only about its lock file.
+const firstCrash = "<b>unknown queue</b>"
+
 // period is the time in which an incident began.
 type period struct{ from, to time.Time }
 
@@ -28,6 +31,7 @@ type night struct {
 
 	slowRelease, leak, diskFills, crashLoop, reboot, election period
 	oldLeader, newLeader                                      *nodes.Node
+	why                                                       string // the diagnosis of the crash loop under the new leader
 }
 
 func startNight(t *testing.T) *night {
@@ -111,6 +115,7 @@ func (n *night) pass() {
 		n.AwaitReady(len(n.Nodes) - 1) // the worker's disk is full
 	})
 	n.newLeader = story.LeaderOf(n.t, n.Fleet)
+	n.why = n.shell.Run("muster service why shop_mailer").Stdout
 
 	n.shell.Must("find " + n.worker.StateDir() + "/volumes -name thumbnails -exec truncate --size 0 {} +")
 	n.AwaitReady(len(n.Nodes))

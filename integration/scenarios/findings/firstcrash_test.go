@@ -45,7 +45,7 @@ func TestCrashLoopKeepsItsFirstCrash(t *testing.T) {
 }
 
 func TestRestartsInPlaceNameTheirFirstCrash(t *testing.T) {
-	cluster.Run(t, cluster.Config{Managers: 1}, func(_ context.Context, c *cluster.Cluster) {
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
 		o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
 		m1.Runtime.Script("db", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
 		o.Run(m1, "service create -q --name db -p 5432:5432 --restart-in-place --restart-delay 1s db", 0, "")

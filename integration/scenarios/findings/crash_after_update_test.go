@@ -48,6 +48,20 @@ func TestCrashesAfterAnUpdateNameTheRollback(t *testing.T) {
 	}
 }
 
+// A task that is replaced for another reason has not recovered from its predecessor's crash.
+func TestMoveDoesNotEndCrashesAfterAnUpdate(t *testing.T) {
+	const lifetime = 3 * time.Minute
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		o := scenario.Operator{Cluster: c}
+		c.Script("leaky", executortest.Behaviour{ExitAfter: lifetime, Exit: executor.Exit{Code: 137, OOMKilled: true}})
+		scenario.RunOnM1(ctx, c, "node update --availability pause m1", "service create -q --name app nginx", "service update -q --image leaky app")
+		time.Sleep(lifetime)
+		o.AwaitFindings("out-of-memory:app")
+		scenario.RunOnM1(ctx, c, "node update --availability active m1", "node update --availability drain w1")
+		o.KeepFindings(2*time.Minute, "out-of-memory:app")
+	})
+}
+
 func TestOneCrashWithoutANewVersionIsNoFinding(t *testing.T) {
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
 		c.Script("leaky", executortest.Behaviour{ExitAfter: 3 * time.Minute, Exit: executor.Exit{Code: 1}})

@@ -46,19 +46,31 @@ func (c *Case) crashAfterUpdate() (first taskDiagnosis, found bool) {
 	return first, crashes > 1 || crashes == 1 && slots <= 2
 }
 
-// lastCrash returns t's last failure in place or its failed predecessor. It returns nil unless a process is to blame: a
-// lost node or a reboot leaves no exit code.
+// lastCrash returns the latest crash of t or of a predecessor with its spec, or nil. It skips the tasks that ended
+// otherwise, because a move, a lost node or a reboot is neither a crash nor a recovery.
 func lastCrash(st *state.State, t *clusterpb.Task) *clusterpb.Task {
-	failed := inplace.LastFailure(t)
-	if earlier := attemptsBefore(st, t); failed == nil && len(earlier) > 0 {
-		failed = earlier[0]
+	for range maxListed {
+		if failed := inplace.LastFailure(t); isCrash(failed) {
+			return failed
+		}
+		before, ok := st.Task(t.GetPredecessor())
+		if !ok || before.GetSpecVersion() != t.GetSpecVersion() {
+			break
+		}
+		if isCrash(before) {
+			return before
+		}
+		t = before
 	}
-	status, i := failed.GetStatus(), culprit(failed)
+	return nil
+}
+
+// isCrash reports whether t has failed and a process is to blame: a lost node or a reboot leaves no exit code.
+func isCrash(t *clusterpb.Task) bool {
+	status, i := t.GetStatus(), culprit(t)
 	process := pod.StatusAt(status, i)
-	if status.GetState() != lifecycle.Failed || process.GetExitCode() <= 0 && !process.GetOomKilled() && !failing(pod.Health(status, i)) {
-		return nil
-	}
-	return failed
+	isToBlame := process.GetExitCode() > 0 || process.GetOomKilled() || failing(pod.Health(status, i))
+	return status.GetState() == lifecycle.Failed && isToBlame
 }
 
 // crashingUpdate returns the finding of [Case.crashAfterUpdate], or nil.

@@ -45,10 +45,21 @@ func TestExpiry(t *testing.T) {
 	for _, tt := range []struct {
 		age, left time.Duration
 		want      ui.Tone
-	}{{day, 29 * day, ui.Good}, {25 * day, 5 * day, ui.Warn}, {350 * day, 15 * day, ui.Good}, {time.Hour, 7 * time.Hour, ui.Good}, {day, -time.Hour, ui.Idle}} {
+	}{{day, 29 * day, ui.Good}, {25 * day, 5 * day, ui.Muted}, {350 * day, 15 * day, ui.Good}, {time.Hour, 7 * time.Hour, ui.Good}, {day, -time.Hour, ui.Idle}} {
 		c := &clusterpb.Credential{CreatedAt: timestamppb.New(time.Now().Add(-tt.age)), ExpiresAt: timestamppb.New(time.Now().Add(tt.left))}
 		if got := expiry(c); got.Tone != tt.want {
 			t.Errorf("%+v: got %v", tt, got)
+		}
+	}
+}
+
+func TestExpiryHasTheToneOfItsFinding(t *testing.T) {
+	expiring := &clusterpb.Finding{Code: "credential-expiring", Key: "abc", Severity: clusterpb.Finding_SEVERITY_WARNING}
+	findings := func() ui.Findings { return ui.IndexFindings([]*clusterpb.Finding{expiring}, true, nil, nil) }
+	for id, want := range map[string]ui.Tone{"abcdef": ui.Warn, "replaced": ui.Muted} {
+		c := &clusterpb.Credential{Id: id, CreatedAt: timestamppb.New(time.Now().AddDate(0, -1, 0)), ExpiresAt: timestamppb.New(time.Now().Add(time.Hour))}
+		if got := expiryStatus(c, findings); got.Tone != want {
+			t.Errorf("%s: got %v", id, got)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -18,6 +19,7 @@ import (
 	auditpb "github.com/muster/muster/proto/audit/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/userkey"
+	whypb "github.com/muster/muster/proto/why/v1"
 )
 
 // newToken creates a token. Its response is the only place where the secret appears.
@@ -48,8 +50,19 @@ type credentialRow struct {
 	Current bool
 }
 
-// expiry returns the remaining lifetime of a credential. The status becomes a warning no earlier than the last quarter
-// of the lifetime. Otherwise logins and short-lived tokens would always have a warning.
+// expiryStatus returns the remaining lifetime of a credential. Only a credential that expires soon, or has expired, can
+// have a finding. The others do not need the list, which a user without a role may not read.
+func expiryStatus(c *clusterpb.Credential, findings func() ui.Findings) ui.Status {
+	state := expiry(c)
+	if state.Tone == ui.Good {
+		return state
+	}
+	expiring := findings().All().Only(whypb.Cause_CAUSE_CREDENTIAL_EXPIRING)
+	return expiring.Where(func(f *clusterpb.Finding) bool { return strings.HasPrefix(c.GetId(), f.GetKey()) }).Tint(state)
+}
+
+// expiry returns the state of a credential. It expires "soon" no earlier than the last quarter of its lifetime. Otherwise
+// logins and short-lived tokens would always be marked.
 func expiry(c *clusterpb.Credential) ui.Status {
 	if access.Expired(c, time.Now()) {
 		return ui.Status{Text: "expired " + ui.Ago(c.GetExpiresAt()), Tone: ui.Idle}
@@ -57,7 +70,7 @@ func expiry(c *clusterpb.Credential) ui.Status {
 	end := c.GetExpiresAt().AsTime()
 	s := ui.Status{Text: ui.In(c.GetExpiresAt(), time.Now()), Tone: ui.Good}
 	if time.Until(end) < min(expiryNotice, end.Sub(c.GetCreatedAt().AsTime())/4) {
-		s.Text, s.Tone = "soon, "+s.Text, ui.Warn
+		s.Text, s.Tone = "soon, "+s.Text, ui.Muted
 	}
 	return s
 }
@@ -79,8 +92,8 @@ func credentialsOf(ctx context.Context, r *ui.Request, u *clusterpb.User, revoke
 	for _, c := range slices.Backward(u.GetCredentials()) {
 		t.Rows = append(t.Rows, credentialRow{
 			ID: c.GetId(), Kind: access.CredentialKind(c), Description: human.Printable(c.GetDescription()),
-			ExpiresAt: human.InZone(c.GetExpiresAt(), "UTC"), Expiry: expiry(c), CreatedAt: c.GetCreatedAt(), LastUse: used[c.GetId()],
-			Current: c.GetId() == self.GetCredential().GetId(),
+			ExpiresAt: human.InZone(c.GetExpiresAt(), "UTC"), Expiry: expiryStatus(c, r.Findings), CreatedAt: c.GetCreatedAt(),
+			LastUse: used[c.GetId()], Current: c.GetId() == self.GetCredential().GetId(),
 		})
 	}
 	return t

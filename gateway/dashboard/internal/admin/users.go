@@ -65,7 +65,7 @@ func userPath(name string) string { return "/users/" + url.PathEscape(name) }
 
 func userStatus(u *clusterpb.User) ui.Status {
 	if u.GetDisabled() {
-		return ui.Status{Text: "disabled", Tone: ui.Warn}
+		return ui.Status{Text: "disabled", Tone: ui.Idle}
 	}
 	return ui.Status{Text: "enabled", Tone: ui.Good}
 }
@@ -89,9 +89,10 @@ func loadUsers(ctx context.Context, r *ui.Request, _ *ui.Subject) (any, error) {
 			Grants: strings.Fields(access.FormatGrants(u)), Valid: len(valid), CreatedAt: u.GetCreatedAt(),
 		}
 		if len(valid) > 0 {
-			row.NextExpiry = expiry(slices.MinFunc(valid, func(a, b *clusterpb.Credential) int {
+			next := slices.MinFunc(valid, func(a, b *clusterpb.Credential) int {
 				return a.GetExpiresAt().AsTime().Compare(b.GetExpiresAt().AsTime())
-			}))
+			})
+			row.NextExpiry = expiryStatus(next, r.Findings)
 		}
 		rows = append(rows, row)
 	}

@@ -17,8 +17,8 @@ func isByUser(e *eventspb.Event) bool {
 	return kind != "" && kind != "manager" && kind != "node"
 }
 
-// statusOf describes an event in a few words. The tone is Bad or Warn for a failure, Good for a node that joins or
-// recovers, Busy for a user's action, and Idle for a routine event.
+// statusOf describes an event in a few words. The tone is Bad or Warn for a failure, Muted for a node's report, Good for
+// a node that joins or recovers, Busy for a user's action, and Idle for a routine event.
 func statusOf(e *eventspb.Event) ui.Status {
 	if text := failureOf(e); text != "" {
 		return ui.Status{Text: text, Tone: ui.Bad}
@@ -27,6 +27,8 @@ func statusOf(e *eventspb.Event) ui.Status {
 		return ui.Status{Text: text, Tone: ui.Warn}
 	}
 	switch a := e.GetAttributes(); {
+	case reportsProblem(e):
+		return ui.Status{Text: "problem reported", Tone: ui.Muted}
 	case e.GetType() == event.Node && e.GetAction() == event.Create:
 		return ui.Status{Text: "joined", Tone: ui.Good}
 	case e.GetType() == event.Node && a["state.new"] == "ready" && slices.Contains([]string{"down", "unwell", "disconnected"}, a["state.old"]):
@@ -90,10 +92,14 @@ func warningOf(e *eventspb.Event) string {
 		}[action]
 	case state == "unwell", state == "disconnected":
 		return state
-	case hasReason && state != "unknown":
-		return "warning"
 	}
 	return ""
+}
+
+// reportsProblem reports whether a node's event quotes a problem. The event does not have the severity of its finding.
+func reportsProblem(e *eventspb.Event) bool {
+	isNodeUpdate := e.GetType() == event.Node && e.GetAction() == event.Update
+	return isNodeUpdate && e.GetReason() != "" && e.GetAttributes()["state.new"] != "unknown"
 }
 
 // actionOf returns a user's action in the past tense.

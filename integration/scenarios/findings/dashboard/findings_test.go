@@ -52,6 +52,7 @@ func TestStatusesComeFromTheFindings(t *testing.T) {
 			expectMarkup(t, viewer, path, want)
 		}
 		viewer.Expect("GET /", 200, "Errors 3 and 0 warnings, 1 silenced", "Services healthy 0 of 3, 1 silenced", "Nodes healthy 2 of 3", "!No service or node")
+		viewer.Expect("GET /events", 200, "node w2 problem reported .*no space left", "!node w. warning")
 		viewer.Expect("GET /health", 200, `Findings \(4\)`, `Since \(UTC\)`, `error disk-full node w2 Jan 01 00:0\d:\d\d .* ago .*no space left`,
 			"error connections-failing service deaf .*&lt;connections&gt;", "silenced error crash-loop service worker .* It is silenced: known")
 		viewer.Expect("GET /health?q=route", 200, "route-failing", "!disk-full")
@@ -77,5 +78,16 @@ func TestServiceBetweenCleanRunsIsHealthy(t *testing.T) {
 			}
 			time.Sleep(3 * time.Second)
 		}
+	})
+}
+
+func TestCredentialIsAmberOnlyWithAFinding(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
+		runOnM1(ctx, c, "user create --role viewer ann", "token create --ttl 20m ann", "user create --role viewer bob", "user disable bob")
+		time.Sleep(16 * time.Minute)
+		admin := visitor.WithLink(c, session.Admin)
+		admin.Expect("GET /health", 200, "!credential-expiring")
+		expectMarkup(t, admin, "/users", `(?s)"status unrated">soon, .*"status idle">disabled`)
 	})
 }

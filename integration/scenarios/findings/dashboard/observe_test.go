@@ -49,14 +49,14 @@ func checkUsageAndWarnings(t *testing.T, viewer, scoped *visitor.Visitor) {
 	viewer.Expect("GET /nodes/w1", 200, warning, `Memory 64GiB used 9GiB \(14%\) reserved 56GiB \(88%\)`, `billing\.1 running`)
 	viewer.Expect("GET /nodes/w1/stats", 200, "Memory 1GiB a_web 8GiB billing")
 	viewer.Expect("GET /services/a_web/stats?range=5m", 200, `CPU 400\.0% used Memory 2GiB used 4GiB limit`, `as tables .* 400\.0% .* 2GiB 4GiB`)
-	viewer.Expect("GET /events", 200, "node w1 warning .*198.51.100.7")
+	viewer.Expect("GET /events", 200, "node w1 problem reported .*198.51.100.7")
 	for path, want := range map[string]string{
 		"/":                         `warning \S+ node w1 .* log drivers: .* used 4 \(3%\) reserved 8 \(6%\) .* in your scope`,
 		"/nodes":                    `w1 node warning .* used 2 \(3%\) reserved 4 \(6%\)`,
 		"/nodes/w1":                 `log drivers: .* used 1GiB \(2%\) reserved 0B`,
 		"/nodes/w1/stats":           "Memory 1GiB",
 		"/nodes/w1/events?show=all": "node w1 update",
-		"/events":                   "node w1 warning",
+		"/events":                   "node w1 problem reported",
 	} {
 		// Search the raw HTML, because attributes such as a task's title could also leak data.
 		if leak := regexp.MustCompile(`billing|ledger|198\.51|Drain|nodes/\w+/why`).FindString(scoped.Expect("GET "+path, 200, want).Body.String()); leak != "" {

@@ -63,7 +63,7 @@ func seesFinding(u *clusterpb.User, e *eventspb.Event) bool {
 	}
 }
 
-// summarizeFindingEvent is like [summarizeFinding] for a finding's event.
+// summarizeFindingEvent is like [filter.summarizeFinding] for a finding's event.
 func summarizeFindingEvent(e *eventspb.Event) {
 	if e.GetType() == event.Finding && record.Type(e) == event.Node {
 		e.Reason = summarize(e.GetReason())
@@ -71,11 +71,23 @@ func summarizeFindingEvent(e *eventspb.Event) {
 	}
 }
 
-// summarizeFinding removes the free text from a node's finding, for the same reason as [summarize].
-func summarizeFinding(f *clusterpb.Finding) {
-	if f.GetSubject().GetKind() == clusterpb.FindingSubject_KIND_NODE {
-		f.Cause, f.Remedy, f.Key, f.Commands = summarize(f.GetCause()), "Contact an administrator.", "", nil
-		f.Affected = nil
+// summarizeFinding removes the free text from a node's finding, for the same reason as [summarize]. It keeps the names of
+// the user's own services, because they may have no finding of their own.
+func (f filter) summarizeFinding(found *clusterpb.Finding) {
+	if found.GetSubject().GetKind() != clusterpb.FindingSubject_KIND_NODE {
+		return
+	}
+	found.Cause, found.Remedy, found.Commands = summarize(found.GetCause()), "Contact an administrator.", nil
+	isHidden := func(service string) bool { return !f.canReadNamed(event.Service, service) }
+	if found.GetKey() == finding.KeyDown {
+		found.Affected = slices.DeleteFunc(found.GetAffected(), isHidden)
+		return
+	}
+	found.Affected = nil
+	victim := finding.VictimOf(found.GetKey())
+	isOfService := victim.Kind == finding.VictimService && victim.TaskID == ""
+	if !isOfService || isHidden(victim.Name) {
+		found.Key = ""
 	}
 }
 

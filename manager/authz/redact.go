@@ -68,7 +68,7 @@ func (f filter) redact(response proto.Message) {
 				m.Warnings[i] = summarize(warning)
 			}
 		case *clusterpb.Finding:
-			summarizeFinding(m)
+			f.summarizeFinding(m)
 		case *clusterpb.Silence:
 			if !f.canReadSilence(m) {
 				m.Reason, m.User, m.Container, m.Subject = "", "", "", nil

@@ -106,3 +106,24 @@ func TestProblemsWithTheFindingOfANodeAreSummarized(t *testing.T) {
 		}
 	}
 }
+
+func TestFindingOfANodeNamesOnlyTheServicesInScope(t *testing.T) {
+	store := apitest.New(t)
+	for _, change := range []string{`create_cluster{id:"c" format:2}`, service("web", "SHOP", "", ""), service("db", "", "", "")} {
+		store.Commit(parse(t, new(raftpb.Change), change))
+	}
+	s := NewScope(store.State(), parse(t, new(clusterpb.User), `name:"alice" grants{role:ROLE_VIEWER stack:"shop"}`))
+	for key, want := range map[string]string{
+		"down": "down|web", "service web": "service web|", "service db": "|", "service removed": "|", "task db.1 of service web": "|", "volume web": "|",
+	} {
+		listed := parse(t, new(clusterpb.Finding), `subject{kind:KIND_NODE} cause:"a fault" affected:["db","removed","web"] key:"`+key+`"`)
+		resp := &whypb.ListFindingsResponse{Findings: []*clusterpb.Finding{listed}}
+		if err := s.Response(resp); err != nil || len(resp.GetFindings()) != 1 {
+			t.Fatalf("%s: %v, %v", key, resp, err)
+		}
+		found := resp.GetFindings()[0]
+		if got := found.GetKey() + "|" + strings.Join(found.GetAffected(), ","); got != want || len(listed.GetAffected()) != 3 {
+			t.Errorf("%s: got %q, want %q, and the shared finding unchanged: %v", key, got, want, listed)
+		}
+	}
+}

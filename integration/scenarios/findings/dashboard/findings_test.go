@@ -81,6 +81,30 @@ func TestServiceBetweenCleanRunsIsHealthy(t *testing.T) {
 	})
 }
 
+func TestScopedUserSeesTheNodeFaultsOfOwnServices(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true, Workers: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		scoped := visitor.AsUser(c, "ci", "deployer,stack=shop")
+		runOnM1(ctx, c, "service create --name shop_db --label "+shopLabel+" --constraint node.hostname==w1 nginx:1",
+			"service create --name shop_web --label "+shopLabel+" --constraint node.hostname==w2 nginx:1",
+			"service create --name billing --constraint node.hostname==w1 nginx:1")
+		failMount := func(service string) {
+			victim := finding.Victim{Kind: finding.VictimService, Name: service}
+			c.Nodes["w2"].Fault.Store(&finding.Error{Cause: whypb.Cause_CAUSE_MOUNT_FAILING, Text: "stale handle", Key: victim.Key()})
+			time.Sleep(2 * time.Minute)
+		}
+		c.Crash(c.Nodes["w1"])
+		failMount("shop_web")
+		expectMarkup(t, scoped, "/services/shop_db", heading("bad", `[^<]+`))
+		expectMarkup(t, scoped, "/services/shop_web", heading("bad", "mount failing"))
+		scoped.Expect("GET /", 200, "Services healthy 0 of 2", "!billing|stale handle")
+
+		failMount("billing")
+		expectMarkup(t, scoped, "/services/shop_web", heading("good", "running"))
+		scoped.Expect("GET /health", 200, "mount-failing", "!billing")
+	})
+}
+
 func TestCredentialIsAmberOnlyWithAFinding(t *testing.T) {
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {

@@ -176,7 +176,7 @@ var limitSections = []struct {
 		{"Unfinished single sign-on attempts", "count(gateway/dashboard/internal/sso.maxPending), each for duration(gateway/dashboard/internal/sso.Lifetime)"},
 		{"Single sign-on attempts per address", "count(gateway/dashboard.maxSSOStarts) per minute"},
 		{"Lines per chart", "count(gateway/dashboard/internal/chart.maxLines)"},
-		{"Deploys and findings marked on a chart", "count(gateway/dashboard/internal/observe.maxChartMarks)"},
+		{"Deploys marked on a chart, and also findings", "count(gateway/dashboard/internal/observe.maxChartMarks)"},
 		{"Services diagnosed per live page", "count(gateway/dashboard/internal/service.maxProblems)"},
 		{"Diagnoses per service and user", "one every duration(gateway/dashboard/internal/ui.diagnosisInterval)"},
 		{"Concurrent diagnoses", "count(gateway/dashboard/internal/ui.maxDiagnoses)"},

@@ -15,6 +15,9 @@ const RecentSteps = 60
 
 // Recent draws the samples that nodes keep of each task for an hour. They are finer than the history, and include I/O.
 type Recent struct {
+	// Gaps are copied to each chart.
+	Gaps []Span
+
 	times []time.Time
 	// totals is nil at the times for which no task has samples.
 	totals []*total
@@ -70,7 +73,7 @@ func (r Recent) line(label string, value func(*total) float64) Line {
 }
 
 func (r Recent) chart(title string, unit Unit, lines ...Line) Chart {
-	c := Chart{Title: title, Unit: unit, Times: r.times}
+	c := Chart{Title: title, Unit: unit, Times: r.times, Gaps: r.Gaps}
 	c.Add(lines...)
 	return c
 }

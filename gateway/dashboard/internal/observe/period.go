@@ -18,11 +18,16 @@ type period struct {
 	chart.Span
 	// Range is the value of the parameter "range", or its default. It is empty if "since" or "until" is set.
 	Range string
+	// filter is the parameter "q", which the selector keeps.
+	filter string
 }
+
+// minuteLayout formats the limits of periods.
+const minuteLayout = "Jan 02 15:04"
 
 // periodOf reads the parameters "range", "since" and "until". "since" takes precedence over "range".
 func periodOf(r *ui.Request, defaultRange string, now time.Time) (period, error) {
-	p := period{Range: cmp.Or(r.Param("range"), defaultRange)}
+	p := period{Range: cmp.Or(r.Param("range"), defaultRange), filter: r.Param("q")}
 	length, err := duration.Parse(p.Range)
 	if err != nil || length < time.Minute || length > samples.Retention {
 		return p, errtext.Invalidf("range %.64q: must be a duration from 1m to 7d", p.Range)
@@ -51,6 +56,15 @@ func periodOf(r *ui.Request, defaultRange string, now time.Time) (period, error)
 	return p, nil
 }
 
+// withinRetention moves the start of a selected period to the oldest possible sample, unless that would leave nothing.
+func (p period) withinRetention(now time.Time) period {
+	oldest := now.Add(-samples.Retention).Truncate(time.Minute)
+	if p.Start.Before(oldest) && p.End.After(oldest) {
+		p.Start = oldest
+	}
+	return p
+}
+
 func (p period) length() time.Duration { return p.End.Sub(p.Start) }
 
 // isRecent reports whether the period ends now, and is covered by the samples of single tasks.
@@ -70,7 +84,11 @@ func (p period) step() time.Duration {
 // Choices returns the links of the selector.
 func (p period) Choices() (links []ui.Link) {
 	for _, choice := range [][2]string{{"15 minutes", "15m"}, {"Hour", "1h"}, {"Day", "24h"}, {"Week", "7d"}} {
-		links = append(links, ui.Link{Text: choice[0], Path: "?range=" + choice[1], Current: choice[1] == p.Range})
+		query := url.Values{"range": {choice[1]}}
+		if p.filter != "" {
+			query.Set("q", p.filter)
+		}
+		links = append(links, ui.Link{Text: choice[0], Path: "?" + query.Encode(), Current: choice[1] == p.Range})
 	}
 	return links
 }
@@ -85,6 +103,5 @@ func (p period) Query() string {
 
 // String describes the period.
 func (p period) String() string {
-	const layout = "Jan 02 15:04"
-	return p.Start.UTC().Format(layout) + " to " + p.End.UTC().Format(layout) + " UTC"
+	return p.Start.UTC().Format(minuteLayout) + " to " + p.End.UTC().Format(minuteLayout) + " UTC"
 }

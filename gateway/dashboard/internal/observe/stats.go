@@ -16,7 +16,6 @@ import (
 	"github.com/muster/muster/internal/route/routestats"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	eventspb "github.com/muster/muster/proto/events/v1"
 	statspb "github.com/muster/muster/proto/stats/v1"
 	"github.com/muster/muster/proto/usage"
 	whypb "github.com/muster/muster/proto/why/v1"
@@ -44,6 +43,8 @@ type stats struct {
 	Marks     []timelineRow
 	MarkCount int
 	Timeline  string
+	// Omissions explain why deploys and findings may be missing from the charts.
+	Omissions []string
 
 	Traffic  RouteTraffic
 	Warnings []string
@@ -60,7 +61,7 @@ type usageRow struct {
 // statsSources is the data of a stats page.
 type statsSources struct {
 	history              samples.History
-	marks                []*eventspb.TimelineEntry
+	marks                marks
 	tasks                []*statspb.TaskStats
 	historyErr, marksErr error
 	taskErrs             []error
@@ -76,6 +77,7 @@ func loadStats(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 	if s.Kind == whypb.Kind_KIND_TASK && !p.isRecent() {
 		return nil, errtext.Invalidf("a task has only the samples of the last hour: use a range from 1m to 1h, or open the stats of its service")
 	}
+	p = p.withinRetention(time.Now())
 	data := stats{Period: p}
 	var traffic ui.Group
 	if len(s.ServiceIDs) > 0 && s.Route == nil {
@@ -92,8 +94,9 @@ func loadStats(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error) {
 			rows = append(rows, usageRowOf(s, t))
 		}
 	}
-	data.List, data.Charts, data.Axis = ui.Paginate(r, rows), from.charts(s, p), axisOf(p, from.marks)
-	data.Marks, data.MarkCount = ui.First(markRows, timelineRows(from.marks)), len(from.marks)
+	data.List, data.Charts, data.Axis = ui.Paginate(r, rows), from.charts(s, p), axisOf(p, from.marks.entries)
+	data.Marks, data.MarkCount = ui.First(markRows, timelineRows(from.marks.entries)), len(from.marks.entries)
+	data.Omissions = ui.First(namedGaps, from.marks.omissions)
 	if slices.Contains(s.Tabs, "Timeline") {
 		data.Timeline = s.Path + "/timeline" + p.Query()
 	}
@@ -115,7 +118,7 @@ func loadStatsSources(ctx context.Context, r *ui.Request, s *ui.Subject, p perio
 	calls.Go(func() { from.tasks, from.taskErrs = loadTaskStats(ctx, r, s, p) })
 	calls.Wait()
 	if s.Kind == whypb.Kind_KIND_NODE {
-		from.marks = deploysOn(from.history.OfKind(samples.Service), from.marks)
+		from.marks.entries = deploysOn(from.history.OfKind(samples.Service), from.marks.entries)
 	}
 	deadline, _ := ctx.Deadline() // a call may fail just before ctx reports its expiry
 	from.isLate = !r.Live && len(from.warnings()) > 0 && !time.Now().Before(deadline)
@@ -159,6 +162,9 @@ func (from statsSources) charts(s *ui.Subject, p period) []chart.Chart {
 	}
 	if p.isRecent() {
 		recent := chart.NewRecent(from.tasks, p.length(), p.End)
+		if len(compute) > 0 { // the samples of tasks do not record gaps
+			recent.Gaps = compute[0].Gaps
+		}
 		hasHistory := len(compute) > 0 && len(compute[0].Lines) > 0 // a new service has none in its first minute
 		if p.length() < usage.Retention || !hasHistory {
 			compute = recent.Usage()

@@ -83,6 +83,11 @@ func TestChartsShowSamplesDeploysFindingsAndGaps(t *testing.T) {
 				t.Errorf("%s: the marks are %+v, and the gaps %v", path, d.Marks, d.Gaps)
 			}
 		}
+		for _, chart := range []string{"CPU", "Network"} { // these use the samples of tasks
+			if d := drawingOf(t, viewer, "/services/shop_web/stats?range=15m", chart); len(d.Gaps) == 0 {
+				t.Errorf("the last 15 minutes of %s have no gap", chart)
+			}
+		}
 		cpu := drawingOf(t, viewer, "/services/shop_web/stats", "CPU").Lines[0].Values
 		if recorded := cpu[slices.IndexFunc(cpu, func(v *float64) bool { return v != nil }):]; !slices.Contains(recorded, nil) {
 			t.Error("the line continues through the outage")
@@ -97,6 +102,7 @@ func TestChartsShowSamplesDeploysFindingsAndGaps(t *testing.T) {
 		viewer.Expect("GET /nodes/w1", 200, `Disk 107GB, of .* used 10\.7GB \(10%\)`)
 		viewer.Expect("GET /nodes/w1/stats", 200, `Disk of \S+ 10\.7GB used 107GB size`)
 		viewer.Expect("GET /stacks/shop/stats?since=2000-01-01T00:01&until=2000-01-01T00:03", 200, "Jan 01 00:01 to Jan 01 00:03 UTC", `Errors 0\.0%`)
+		viewer.Expect("GET /stacks/shop/stats?since=1990-01-01T00:00", 200, `Dec 25 00:\d\d to Jan 01`)
 		for _, query := range []string{"range=8d", "range=1s", "since=soon", "since=1m&until=1h", "until=9d"} {
 			viewer.Expect("GET /stacks/shop/stats?"+query, 400)
 		}
@@ -104,6 +110,7 @@ func TestChartsShowSamplesDeploysFindingsAndGaps(t *testing.T) {
 
 		viewer.Expect("GET /timeline", 200, "resolved node w1 .* warning node w1 .*low &lt;b&gt;memory.* deploy service billing root")
 		viewer.Expect("GET /timeline?q=deploy+billing", 200, "billing", "!shop_web")
+		expectMarkup(t, viewer, "/timeline?q=billing", `href="\?q=billing&range=24h"`)
 		viewer.Expect("GET /nodes/w1/timeline", 200, "warning node w1")
 		for _, path := range []string{"/stacks/shop/timeline", "/services/shop_web/timeline?range=1h"} {
 			viewer.Expect("GET "+path, 200, "deploy service shop_web root.*nginx:2", "!billing")

@@ -24,9 +24,10 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 	}
 	worker, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
 	if errdefs.IsPermissionDenied(err) { // only admins may read the join tokens
-		// Docker's CLI reads them with this request alone, and would print an empty token and succeed.
-		if strings.HasPrefix(c.Request.UserAgent(), "Docker-Client/") {
-			return fmt.Errorf(`cannot show the join tokens: %w; for the root certificate alone, run "muster swarm ca"`, err)
+		// "docker swarm join-token" would print an empty token and succeed. It sends this request twice, and
+		// "docker swarm ca", which needs no token, sends it once.
+		if strings.HasPrefix(c.Request.UserAgent(), "Docker-Client/") && c.IsRepeated("inspect swarm") {
+			return fmt.Errorf("cannot show the join tokens: %w", err)
 		}
 		return c.JSON(http.StatusOK, swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(r.GetCluster())})
 	}

@@ -307,15 +307,20 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 				t.Errorf("%s: want %q and no %q in %s", tt.path, tt.has, tt.omits, body)
 			}
 		}
-		joinToken, _ := http.NewRequest(http.MethodGet, "https://m1/swarm", nil)
-		joinToken.Header.Set("User-Agent", "Docker-Client/28.0.0 (linux)")
-		denied, err := bob.RoundTrip(joinToken)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer denied.Body.Close()
-		if denied.StatusCode != http.StatusForbidden {
-			t.Errorf("Docker's CLI got status %d without the join tokens, want 403", denied.StatusCode)
+		// "docker swarm ca" inspects the swarm once, and "docker swarm join-token" twice.
+		for i, want := range []int{http.StatusOK, http.StatusForbidden} {
+			inspect, _ := http.NewRequest(http.MethodGet, "https://m1/swarm", nil)
+			inspect.Header.Set("User-Agent", "Docker-Client/28.0.0 (linux)")
+			r, err := bob.RoundTrip(inspect)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, _ = io.Copy(io.Discard, r.Body)
+			r.Body.Close()
+			synctest.Wait() // the connection becomes idle
+			if r.StatusCode != want {
+				t.Errorf("request %d of Docker's CLI got status %d without the join tokens, want %d", i+1, r.StatusCode, want)
+			}
 		}
 		if status := removeWorker(bob); status != http.StatusForbidden {
 			t.Errorf("a deployer got status %d, want 403", status)

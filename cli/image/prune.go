@@ -37,8 +37,10 @@ func newPruneCommand(env *command.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := permit.Check(cmd.Context(), env, access.WriteImage, ""); err != nil {
-			return err
+		if !force {
+			if err := permit.CheckWithoutLeader(cmd.Context(), env, access.WriteImage); err != nil {
+				return err
+			}
 		}
 		question := "Remove the untagged images that no container or service uses?"
 		if all {

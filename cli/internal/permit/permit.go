@@ -4,6 +4,7 @@ package permit
 
 import (
 	"context"
+	"time"
 
 	"github.com/containerd/errdefs"
 
@@ -30,6 +31,18 @@ func Check(ctx context.Context, env *command.Env, p access.Permission, name stri
 		return err
 	}
 	return Require(ctx, env, p, name)
+}
+
+// CheckWithoutLeader is [Check] for a command that also works while the cluster has no leader. It waits only briefly, and
+// returns no error but a denial.
+func CheckWithoutLeader(ctx context.Context, env *command.Env, p access.Permission) error {
+	const timeout = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	if err := Check(ctx, env, p, ""); errdefs.IsPermissionDenied(err) {
+		return err
+	}
+	return nil
 }
 
 // Require is like [Check], but also fails if the daemon is not a manager of a cluster with a leader.

@@ -39,10 +39,13 @@ type censor struct {
 	volumes func() map[string]*clusterpb.VolumeSpec
 	// known returns the words that need no censoring, because the user can read them elsewhere.
 	known func() map[string]bool
+	// removed has the removed services that the texts may mention, by name. It may be nil.
+	removed map[string][]access.Object
 }
 
 func newCensor(f filter) censor {
-	return censor{f, sync.OnceValue(func() map[string]*clusterpb.VolumeSpec { return volumeSpecs(f.st) }), sync.OnceValue(f.knownWords)}
+	volumes := sync.OnceValue(func() map[string]*clusterpb.VolumeSpec { return volumeSpecs(f.st) })
+	return censor{filter: f, volumes: volumes, known: sync.OnceValue(f.knownWords)}
 }
 
 // apply censors a text. The "about" argument is the event that the text belongs to, or nil.
@@ -72,6 +75,9 @@ func (c censor) hides(before, word string, about *eventspb.Event) bool {
 	objects := c.named(word, service)
 	if _, isStack := state.Stack(c.st, word); isStack && strings.HasSuffix(strings.TrimSuffix(before, `"`), "stack ") {
 		objects = append(objects, access.Stack(word))
+	}
+	if len(objects) == 0 {
+		objects = c.removed[service]
 	}
 	if len(objects) > 0 {
 		return !slices.ContainsFunc(objects, c.canRead)

@@ -43,7 +43,9 @@ func summarize(warning string) string {
 
 // redact removes other teams' names and addresses from the prose in a response. It edits a
 // copy, because a response shares objects with the state.
-func (f filter) redact(response proto.Message) {
+func (f filter) redact(response proto.Message) { f.redactWith(newCensor(f), response) }
+
+func (f filter) redactWith(names censor, response proto.Message) {
 	found := false
 	walk(response.ProtoReflect(), func(m protoreflect.Message) {
 		rewrite(m, func(text string) string {
@@ -54,7 +56,7 @@ func (f filter) redact(response proto.Message) {
 	if !found {
 		return
 	}
-	edited, names, warnings := proto.Clone(response), newCensor(f), f.nodeWarnings()
+	edited, warnings := proto.Clone(response), f.nodeWarnings()
 	walk(edited.ProtoReflect(), func(m protoreflect.Message) {
 		var about *eventspb.Event
 		switch m := m.Interface().(type) {

@@ -14,6 +14,6 @@ func (s *Server) GetTimeline(ctx context.Context, r *eventspb.GetTimelineRequest
 	if err := checkPeriod(r.GetSince(), r.GetUntil()); err != nil {
 		return nil, err
 	}
-	st := s.Store.State()
-	return timeline.Reader{State: st, Record: s.Milestones.Saved(), Access: authz.HistoryOf(ctx, st), Now: time.Now()}.Read(r)
+	st, saved := s.Store.State(), s.Milestones.Saved()
+	return timeline.Reader{State: st, Record: saved, Access: authz.HistoryOf(ctx, st, saved), Now: time.Now()}.Read(r)
 }

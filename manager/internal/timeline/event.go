@@ -9,7 +9,6 @@ import (
 	"github.com/muster/muster/proto/event"
 	eventspb "github.com/muster/muster/proto/events/v1"
 	"github.com/muster/muster/proto/stack"
-	"github.com/muster/muster/proto/volume"
 	whypb "github.com/muster/muster/proto/why/v1"
 	"github.com/muster/muster/raftstore/journal/milestone"
 	"github.com/muster/muster/raftstore/state"
@@ -32,7 +31,7 @@ func startEvent(st *state.State, f *clusterpb.Finding, at time.Time) *eventspb.E
 			id, e.Labels = routes[0].GetOwnerId(), map[string]string{stack.Label: routes[0].GetStack()}
 		}
 	case clusterpb.FindingSubject_KIND_VOLUME:
-		e.Labels, id = volumeLabels(st, id), ""
+		e.Labels, id = milestone.VolumeLabels(st, id), ""
 	default:
 	}
 	if svc, ok := st.Service(id); ok {
@@ -44,18 +43,4 @@ func startEvent(st *state.State, f *clusterpb.Finding, at time.Time) *eventspb.E
 	}
 	event.Bound(e)
 	return e
-}
-
-// volumeLabels also finds the labels of a volume that has no record, or of which only backups are left.
-func volumeLabels(st *state.State, name string) map[string]string {
-	if v, ok := st.Volume(name); ok {
-		return v.GetSpec().GetLabels()
-	}
-	if holders := state.VolumeHolders(st, name); len(holders) > 0 {
-		return volume.On(holders[0], name).GetSpec().GetLabels()
-	}
-	if set, _ := state.BackupSet(st, name); len(set.GetSeries()) > 0 {
-		return set.GetSeries()[0].GetLabels()
-	}
-	return nil
 }

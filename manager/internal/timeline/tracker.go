@@ -139,10 +139,19 @@ func (h *history) next(st *state.State, open *eventspb.Event, unknown func(*clus
 	switch {
 	case !h.goneAt.IsZero() && now.Sub(h.goneAt) >= h.endHold:
 		return record.End(open, h.goneAt)
+	case h.current != nil && h.needsNewStart(st, open, now):
+		h.goneAt = now
+		return record.End(open, now)
 	case h.current != nil && h.isNews(st, open, now):
 		return record.Update(open, startEvent(st, h.current, now))
 	}
 	return nil
+}
+
+// needsNewStart reports whether an open finding has another owner than its start, whose labels decide who may read it. A
+// new start would not help if an event has no room for the owner's label.
+func (h *history) needsNewStart(st *state.State, open *eventspb.Event, now time.Time) bool {
+	return milestone.HasNewOwner(st, open) && !milestone.HasNewOwner(st, startEvent(st, h.current, now))
 }
 
 // startedAt limits the finding's own start, which may be from another clock or belong to an earlier occurrence.

@@ -54,6 +54,9 @@ func Refresh(st *state.State, m *eventspb.Milestone) *eventspb.Milestone {
 }
 
 func (w *workloads) addOfFinding(e *eventspb.Event) {
+	if HasNewOwner(w.state, e) { // the leader starts another finding for that owner
+		return
+	}
 	f := record.Finding(e)
 	switch id := f.GetSubject().GetId(); f.GetSubject().GetKind() {
 	case clusterpb.FindingSubject_KIND_VOLUME:

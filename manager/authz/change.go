@@ -233,6 +233,11 @@ func (d diff) file(fileID string) error {
 		// A restore compares such a secret with the backup of the original, and would confirm a guess.
 		return d.after.adminOnly(fileObject(next), "a name that is reserved for the restored copy of another secret")
 	}
+	if old == nil {
+		if err := d.before.checkFileName(next.GetSpec()); err != nil {
+			return err
+		}
+	}
 	// A new secret can be a credential too, because "swarm init" names the secrets of the ACME settings before they
 	// exist. The services that receive the new content are checked separately.
 	return d.after.adminOnly(fileObject(next), privilege.ClusterCredential(d.before.st, cmp.Or(old, next)))
@@ -262,12 +267,13 @@ func (d diff) volume(name string) error {
 	}
 	object := func(v *clusterpb.Volume) access.Object { return volumeObject(v.GetSpec()) }
 	old, next, err := checkVersions(d, access.UpdateVolume, get, name, object)
-	if err == nil && next != nil && restrict.IsAdminOnly(old.GetSpec().GetLabels()) && !restrict.IsAdminOnly(next.GetSpec().GetLabels()) {
-		return access.CheckAdmin(d.before.user, "the removal of the label "+restrict.AdminLabel)
-	}
-	switch {
+	switch had, has := restrict.IsAdminOnly(old.GetSpec().GetLabels()), restrict.IsAdminOnly(next.GetSpec().GetLabels()); {
 	case err != nil || next == nil:
 		return err
+	case had && !has:
+		return access.CheckAdmin(d.before.user, "the removal of the label "+restrict.AdminLabel)
+	case has && !had: // the leader trusts the settings of a service that mounts such a volume
+		return access.CheckAdmin(d.before.user, "the label "+restrict.AdminLabel)
 	case old != nil:
 		return d.before.checkVolumeUpdate(old, next)
 	}

@@ -111,13 +111,15 @@ func (d diff) document(documentID string) error {
 	return cmp.Or(err, d.before.checkTrustedBindings(old, next), d.before.checkClaimDeletion(old, next))
 }
 
-// checkClaimDeletion authorizes the deletion of a claim that is in use. The Kubernetes API removes its volume later, as root.
+// checkClaimDeletion authorizes a write after which the Kubernetes API may delete claims and their volumes, as root.
 func (s *Scope) checkClaimDeletion(old, next *clusterpb.Document) error {
-	if next.GetResource() != "persistentvolumeclaims" || kubeclaim.StateOf(old).Terminating || !kubeclaim.StateOf(next).Terminating {
+	isEndangered := kubeclaim.Endangered(old, next)
+	if isEndangered == nil {
 		return nil
 	}
 	names := volumeapi.Names(s.st, func(v *clusterpb.VolumeSpec) bool {
-		return stack.Of(v) == next.GetStack() && kubename.Claim(v.GetLabels()) == next.GetName() && !kubename.IsRetained(v.GetLabels())
+		claim := kubename.Claim(v.GetLabels())
+		return stack.Of(v) == next.GetStack() && claim != "" && isEndangered(claim) && !kubename.IsRetained(v.GetLabels())
 	})
 	return checkEach(names, func(name string) error { return s.checkOwnership("the removal of", name) })
 }

@@ -58,15 +58,29 @@ func (s *Scope) checkMatchingWriters(pattern string) error {
 			names = append(names, r.GetName())
 		}
 	}
-	checkFuture := func(svc *clusterpb.Service) error {
-		o, task := serviceObject(svc), svc.GetSpec().GetTask()
-		mayHaveAnonymous := len(svc.GetImages()) == 0 || anonymous.In(task, svc.GetImages())
+	return cmp.Or(checkEach(names, func(name string) error { return s.checkWriters(action, name) }), s.checkFutureVolumes(pattern))
+}
+
+// checkFutureVolumes rejects a pattern that can match an anonymous volume of a restricted service, or of a restricted task
+// that has outlasted its service.
+func (s *Scope) checkFutureVolumes(pattern string) error {
+	check := func(o access.Object, task *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) error {
+		mayHaveAnonymous := len(images) == 0 || anonymous.In(task, images)
 		if !claims.Overlap(pattern, o.Name+".*") || !mayHaveAnonymous || s.unheldPrivilege(o, task) == "" {
 			return nil
 		}
 		return s.checkPrivileged(o.Labels[stack.Label], fmt.Sprintf("volume %s, which can match the anonymous volumes of an admin-only service,", text.Quote(pattern)))
 	}
-	return cmp.Or(checkEach(names, func(name string) error { return s.checkWriters(action, name) }), checkEach(slices.Collect(s.st.Services()), checkFuture))
+	checkService := func(svc *clusterpb.Service) error {
+		return check(serviceObject(svc), svc.GetSpec().GetTask(), svc.GetImages())
+	}
+	checkTask := func(t *clusterpb.Task) error {
+		if _, hasService := s.st.Service(t.GetServiceId()); hasService {
+			return nil
+		}
+		return check(taskObject(s.st, t), t.GetSpec(), t.GetImages())
+	}
+	return cmp.Or(checkEach(slices.Collect(s.st.Services()), checkService), checkEach(slices.Collect(s.st.Tasks()), checkTask))
 }
 
 // checkWiderMounts rejects a spec that reaches more of a restricted volume than the current one, which may be nil. An admin
@@ -119,7 +133,7 @@ func (s *Scope) checkDiscards(c *raftpb.Change) error {
 func (s *Scope) checkVolumeUpdate(old, next *clusterpb.Volume) error {
 	backupSettings := func(v *clusterpb.Volume) map[string]string {
 		settings := policy.Settings(v.GetSpec().GetLabels())
-		maps.DeleteFunc(settings, func(key, _ string) bool { return !strings.HasPrefix(key, policy.BackupLabel) })
+		maps.DeleteFunc(settings, func(key, _ string) bool { return strings.HasPrefix(key, policy.StandbyLabel) })
 		return settings
 	}
 	_, isAnonymous := anonymous.ServiceOf(old.GetId())

@@ -47,7 +47,7 @@ func (s *Scope) fallbackReferences(old, next *clusterpb.Service) error {
 		case claims.Contains(kept, o):
 			return nil
 		case o.Kind == event.Volume:
-			return s.checkMount(&clusterpb.VolumeSpec{Name: o.Name}, true)
+			return cmp.Or(s.checkMount(&clusterpb.VolumeSpec{Name: o.Name}, true), s.checkSharing(o.Name))
 		case o.Kind == event.Network:
 			return s.network(access.UseNetwork, o.Name)
 		case o.Kind == event.Secret:

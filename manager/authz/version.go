@@ -9,7 +9,9 @@ import (
 	"github.com/muster/muster/internal/task/version"
 	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/lifecycle"
+	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
@@ -103,6 +105,26 @@ func (s *Scope) checkTaskInterference(action, taskID string) error {
 func (s *Scope) checkUnrestricted(svc *clusterpb.Service) error {
 	o := serviceObject(svc)
 	return checkEach(claims.Specs(s.st, svc), func(t *clusterpb.TaskSpec) error { return s.adminOnly(o, s.unheldPrivilege(o, t)) })
+}
+
+// checkFileName rejects a new secret or config if a restricted service still refers to a removed one of that name. An
+// admin's next deploy or rollback would give the new content to that service. Kubernetes workloads have [Scope.checkSources].
+func (s *Scope) checkFileName(f *clusterpb.FileSpec) error {
+	err := checkEach(slices.Collect(s.st.Services()), func(svc *clusterpb.Service) error {
+		o := serviceObject(svc)
+		return checkEach(append(slices.Clip(svc.GetHistory()), rollout.Present(svc)), func(r *clusterpb.SpecRecord) error {
+			task := r.GetSpec().GetTask()
+			hasName := file.Resolved(r.GetFiles(), &clusterpb.FileReference{Kind: f.GetKind(), Name: f.GetName()}) != nil
+			if !hasName || pod.IsKubernetes(task) || s.unheldPrivilege(o, task) == "" {
+				return nil
+			}
+			return s.checkPrivileged(o.Labels[stack.Label], "reusing the name of "+file.Name(f)+", which an admin-only service has in its history,")
+		})
+	})
+	if err != nil {
+		return fmt.Errorf("%w; choose another name", err)
+	}
+	return nil
 }
 
 // hasTwoVersions reports whether a service has an unfinished rollout that is more than a restart.

@@ -99,6 +99,9 @@ func VolumePrivilege(v *clusterpb.VolumeSpec) string {
 
 // VolumeSetting names a setting that only admins may use when creating a volume.
 func VolumeSetting(v *clusterpb.VolumeSpec) string {
+	if restrict.IsAdminOnly(v.GetLabels()) {
+		return "the label " + restrict.AdminLabel
+	}
 	if kubename.IsUnbound(v.GetOptions()) {
 		return staticClaim
 	}

@@ -2,6 +2,7 @@ package restriction
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/manager/internal/claims"
@@ -91,6 +92,9 @@ func originalWriters(st *state.State, name string) (writers []*clusterpb.Restric
 	if t, exists := st.Task(pod.TaskID(origin.GetContainerId())); exists {
 		return normalize([]*clusterpb.RestrictedWriter{writerOfTask(st, t)})
 	}
+	if reported == nil {
+		writers = futureWriters(st, name)
+	}
 	isCovered := false
 	if svc, exists := st.ServiceByName(service); exists {
 		for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
@@ -102,6 +106,16 @@ func originalWriters(st *state.State, name string) (writers []*clusterpb.Restric
 		writers = append(writers, &clusterpb.RestrictedWriter{Service: service, Stack: stack.Of(reported.GetSpec()), AdminOnly: true})
 	}
 	return normalize(writers)
+}
+
+// futureWriters returns the tasks whose volumes may still get a name. A task can write after the removal of its service.
+func futureWriters(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
+	for t := range st.Tasks() {
+		if strings.HasPrefix(name, pod.ShortName(t)+".") {
+			writers = append(writers, writerOfTask(st, t))
+		}
+	}
+	return writers
 }
 
 // reportedAnonymous returns a node's report of an anonymous volume, or nil.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -53,37 +52,44 @@ func (p *project) sourceOfBind(bind value) string {
 // ignore a configuration file that all users can write to.
 const writableMode uint32 = 0o644
 
-// uploadReference returns the reference with which a bind mounts the upload of source.
-func uploadReference(p *project, bind value, source, target string) *clusterpb.FileReference {
-	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: target}
-	if mountPoint(bind).GetReadOnly() {
-		return ref
+// The warnings about uploads that a file mounts writable. Each takes a list of paths.
+const (
+	readOnlyUploads = "the nodes get a read-only copy of %s; add :ro, or, to allow writes to a path, " +
+		"list it in x-muster.data to keep them, or in x-muster.upload to discard them"
+	templateUploads = "each container gets its own copy of %s, and loses its writes when it restarts; " +
+		"list a path in x-muster.data to keep them, or in x-muster.upload to confirm this"
+)
+
+// allowWrites makes the upload of a writable bind writable, if losing the writes does no harm.
+func allowWrites(p *project, bind value, ref *clusterpb.FileReference, upload layout.Upload) {
+	if upload.Listed || upload.HasTemplate {
+		ref.Mode = new(writableMode)
 	}
-	ref.Mode = new(writableMode)
-	if at := layout.Path(source); !slices.Contains(listedPaths(p, "upload"), at) {
-		p.writableUploads[at] = append(p.writableUploads[at], bind)
+	switch {
+	case upload.Listed:
+	case upload.HasTemplate:
+		p.uploadWarnings[templateUploads] = append(p.uploadWarnings[templateUploads], bind)
+	default:
+		p.uploadWarnings[readOnlyUploads] = append(p.uploadWarnings[readOnlyUploads], bind)
 	}
-	return ref
 }
 
-// warnOfWritableUploads adds one warning for all uploads whose writes the user may expect to last.
-func warnOfWritableUploads(p *project) {
-	if len(p.writableUploads) == 0 {
-		return
+// warnOfUploads adds each warning once, with all of its paths.
+func warnOfUploads(p *project) {
+	for format, binds := range p.uploadWarnings {
+		var paths []string
+		for _, v := range binds {
+			paths = append(paths, projectvolume.Display(layout.Path(p.sourceOfBind(v))))
+		}
+		slices.Sort(paths)
+		slices.MinFunc(binds, value.Compare).Warnf(format, strings.Join(slices.Compact(paths), ", "))
 	}
-	var paths []string
-	for _, at := range slices.Sorted(maps.Keys(p.writableUploads)) {
-		paths = append(paths, projectvolume.Display(at))
-	}
-	first := slices.MinFunc(slices.Concat(sortedValues(p.writableUploads)...), value.Compare)
-	first.Warnf("each container gets its own copy of %s, and loses its writes when it restarts; "+
-		"to keep or share the writes to a path, list it in x-muster.data, and otherwise in x-muster.upload, or add :ro", strings.Join(paths, ", "))
 }
 
 // copyBind converts a project bind to a config tree.
 func copyBind(p *project, v value) *clusterpb.FileReference {
 	source, target := p.sourceOfBind(v), v.Get("target")
-	ref := uploadReference(p, v, source, parse(target, flags.MountTarget, target.Text()))
+	ref := &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, source), Target: parse(target, flags.MountTarget, target.Text())}
 	rejectOptions(v, "a copy of "+source, "bind", "volume", "tmpfs", "image", extension)
 	if !p.mayRead(v, "use a config, a named volume, or an absolute path on the nodes") {
 		return ref
@@ -115,6 +121,9 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 			Spec:    &clusterpb.FileSpec{Kind: file.Config, Name: ref.GetName(), Labels: map[string]string{stack.Label: p.name}, Tree: true},
 			Content: upload.Tree,
 		}
+	}
+	if !mountPoint(v).GetReadOnly() {
+		allowWrites(p, v, ref, upload)
 	}
 	reportUpload(p, v, upload)
 	return ref

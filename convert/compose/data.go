@@ -183,7 +183,7 @@ func addNested(p *project, c *clusterpb.ContainerSpec, bind value, mounts []valu
 		case inVolume:
 			c.Mounts = append(c.Mounts, dataMount(p, bind, &clusterpb.Mount{Target: target, ReadOnly: outer.GetReadOnly()}, at))
 		case !slices.ContainsFunc(mounts, isSame):
-			c.Files = append(c.Files, uploadReference(p, bind, nested.Path, target))
+			c.Files = append(c.Files, &clusterpb.FileReference{Kind: file.Config, Name: treeName(p.name, nested.Path), Target: target})
 		}
 	}
 }

@@ -39,8 +39,8 @@ type project struct {
 	needsDefault bool
 	// trees holds the configs created from project binds, by name.
 	trees map[string]*clusterpb.DeclaredFile
-	// writableUploads holds the writable binds of each uploaded path that x-muster.upload does not list.
-	writableUploads map[string][]value
+	// uploadWarnings holds the binds to which each warning about uploads applies.
+	uploadWarnings map[string][]value
 	// deploy is nil unless a command deploys the result.
 	deploy *projectvolume.Deploy
 	// layout is set if the files have project binds, unless bindHost or isolated is set.
@@ -62,7 +62,7 @@ func newProject(m *model.Model, o Options) *project {
 		Model: m, name: o.Name, bindHost: o.BindHost, isolated: o.Isolated, literalEnv: make(map[string]bool), declarations: make(map[string]value),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
 		dataVolumes: make(map[string]*projectvolume.Volume), absolute: make(map[string]*absoluteSource),
-		writableUploads: make(map[string][]value),
+		uploadWarnings: make(map[string][]value),
 	}
 }
 
@@ -70,7 +70,7 @@ func (p *project) translate() *Stack {
 	objects := &clusterpb.ObjectSet{Volumes: declareVolumes(p)}
 	services, built := declareServices(p)
 	objects.Services = services
-	warnOfWritableUploads(p)
+	warnOfUploads(p)
 	objects.Volumes = declareDataVolumes(p, objects.GetVolumes())
 	objects.Networks = declareNetworks(p)
 	objects.Files = slices.Concat(declareFiles(p, file.Secret), declareFiles(p, file.Config), sortedValues(p.trees))

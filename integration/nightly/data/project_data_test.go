@@ -35,9 +35,9 @@ services:
   proxy:
     image: probe:1
     init: true
-    command: [sh, -ec, "busybox chown -R 33 /conf.d /one.conf; busybox cp /conf.d/site.template /conf.d/site.conf; busybox sleep 1000"]
-    healthcheck: {test: [CMD, busybox, test, -e, /conf.d/site.conf], interval: 1s}
-    volumes: ["./volumes/conf.d:/conf.d", "./one.conf:/one.conf"]
+    command: [sh, -ec, "busybox chown -R 33 /etc/conf.d; busybox cp /etc/conf.d/site.template /etc/conf.d/site.conf; busybox sleep 1000"]
+    healthcheck: {test: [CMD, busybox, test, -e, /etc/conf.d/site.conf], interval: 1s}
+    volumes: ["./volumes/conf.d:/etc/conf.d", "./one.conf:/one.conf"]
   reader:
     image: probe:1
     volumes: ["./data:/data:ro"]
@@ -79,12 +79,12 @@ func TestProjectDataBehavesLikeABindMount(t *testing.T) {
 	expect("app", "busybox stat -c %u:%g:%a /imported/rows.db; busybox stat -c %u /srv /srv/db/main", "1000:1001:640 1000 999")
 	expect("published", "echo c >/config/c; busybox ls /media; test ! -e /absent; busybox grep -c ^root: /host-users", "1")
 
-	expect("proxy", "echo more >>/one.conf; busybox cat /one.conf /conf.d/site.conf", "onemore one")
+	expect("proxy", "! (echo more >>/one.conf) 2>/dev/null && busybox cat /etc/conf.d/site.conf", "one")
 
 	write("data/app.conf", "two")
 	write("volumes/conf.d/site.template", "two")
 	manager.MustMuster(deploy...)
-	expect("proxy", "busybox cat /one.conf; echo; busybox cat /conf.d/site.conf", "one two")
+	expect("proxy", "busybox cat /one.conf; echo; busybox cat /etc/conf.d/site.conf", "one two")
 	expect("app", "busybox cat /srv/a /app.db /srv/app.conf", "a b two")
 	manager.MustMuster("service", "update", "--force", "--quiet", "p_published")
 	expect("published", "busybox cat /config/c", "c")

@@ -27,8 +27,10 @@ const (
 	fileNames = "caddyfile corefile dockerfile"
 	// authoredExtensions and authoredNames identify code and handwritten configuration. They omit the formats in which
 	// applications store state, dumps or documents, such as JSON, XML, SQL and Markdown.
-	authoredExtensions = ".ts .tsx .js .mjs .cjs .py .rb .php .lua .exs .sh .conf .cfg .cnf .env .toml .yaml .yml .jsonc .example .sample .template .tpl"
+	authoredExtensions = ".ts .tsx .js .mjs .cjs .py .rb .php .lua .exs .sh .conf .cfg .cnf .env .toml .yaml .yml .jsonc .example .sample " + templateExtensions
 	authoredNames      = "deno.json deno.lock import_map.json package.json tsconfig.json readme.md " + fileNames
+	// templateExtensions identify the files that an entrypoint expands.
+	templateExtensions = ".template .tmpl .tpl"
 	// dataWords are the names of directories in which applications store their state.
 	dataWords = "data db database storage uploads"
 	// dataParents are the names of directories that have one data directory for each service. A directory named db or

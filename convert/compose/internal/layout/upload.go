@@ -25,6 +25,10 @@ type Upload struct {
 	Tree []byte
 	// Missing is true if the client does not have the path, and Kept if Tree is the stack's earlier upload.
 	Missing, Kept bool
+	// Listed is true if the user has chosen the upload.
+	Listed bool
+	// HasTemplate is true for a directory of configuration with a template, from which an entrypoint generates the rest.
+	HasTemplate bool
 	// Database is the relative path of a database's file in the tree, if there is one.
 	Database string
 	// Excluded are the relative paths that Tree omits, because they are volumes.
@@ -36,11 +40,12 @@ func (l *Layout) Upload(p string) (u Upload, err error) {
 	u.Excluded = l.rootsBelow(p)
 	found := inspect(l.abs(p), u.Excluded)
 	u.Missing = found.missing
-	if !slices.Contains(l.in.Upload, p) {
+	u.Listed = slices.Contains(l.in.Upload, p)
+	if !u.Listed {
 		u.Database = found.database
 	}
 	// An empty copy would let the next deploy turn the path into a volume.
-	isPlaceholder := !found.hasFiles && !found.isFile && l.isWritten(p) && !slices.Contains(l.in.Upload, p)
+	isPlaceholder := !found.hasFiles && !found.isFile && l.isWritten(p) && !u.Listed
 	switch {
 	case l.hasCopy(p) && (found.missing || isPlaceholder):
 		u.Tree, u.Kept = l.in.Copies[p], true
@@ -55,7 +60,18 @@ func (l *Layout) Upload(p string) (u Upload, err error) {
 	default:
 		u.Tree, err = packWithout(l.abs(p), u.Excluded)
 	}
+	u.HasTemplate = l.isConfiguration(p) && hasTemplate(u.Tree)
 	return u, err
+}
+
+// isConfiguration reports whether all writable mounts of a path are where programs read their configuration.
+func (l *Layout) isConfiguration(p string) bool {
+	return !slices.ContainsFunc(l.mounts[p], func(m Mount) bool { return !m.ReadOnly && !isConfigTarget(path.Clean(m.Target)) })
+}
+
+func hasTemplate(tree []byte) bool {
+	entries, _ := configtree.Parse(tree) // fails if there is no tree
+	return slices.ContainsFunc(entries, func(e configtree.Entry) bool { return isListed(templateExtensions, path.Ext(e.Path)) })
 }
 
 // mayUpload reports whether the client's files at a path may be copied to the cluster. A path outside the project was

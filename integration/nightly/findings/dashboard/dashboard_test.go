@@ -150,6 +150,7 @@ func breakAndRollBack(b *browser.Browser, stack string) {
 
 	b.Click(`.tabs [href$="/timeline"]`)
 	b.AwaitText("tr", "deploy stack "+stack)
+	b.AwaitText("tr", "error service "+stack+"_api") // the timeline omits a finding that ends within seconds
 	b.Type("1")
 	b.Click("#undo")
 	b.AwaitText("ins", "DATABASE_URL")

@@ -76,24 +76,29 @@ func (f *follower) outcome(ctx context.Context) error {
 		f.explain(ctx)
 		return fmt.Errorf("service %s%s", f.name, f.message())
 	case converge.Ended:
-		if f.report.Failure.TaskID == "" {
-			if !f.opts.Quiet {
-				fmt.Fprintf(f.env.Err, "%s: its tasks have exited and will not be restarted\n", f.name)
-			}
-			return nil
-		}
-		f.explain(ctx)
-		if !f.report.Job { // repeating a deploy retries a job, but not a service that has used up its restarts
-			fmt.Fprintf(f.env.Err, "after fixing the cause, run \"muster service restart %s\"\n", f.name)
-		}
-		err := fmt.Errorf("service %s: tasks failed and will not be restarted", f.name)
-		if status := f.report.Failure.Status; f.opts.ExitStatus && status > 0 {
-			return &command.StatusError{Status: status, Err: err}
-		}
-		return err
+		return f.ended(ctx)
 	case converge.Removed:
 	}
 	return fmt.Errorf("service %s was removed while waiting for it", f.name)
+}
+
+// ended is the outcome of a service whose tasks will not be restarted.
+func (f *follower) ended(ctx context.Context) error {
+	if f.report.Failure.TaskID == "" {
+		if !f.opts.Quiet {
+			fmt.Fprintf(f.env.Err, "%s: its tasks have exited and will not be restarted\n", f.name)
+		}
+		return nil
+	}
+	f.explain(ctx)
+	if !f.report.Job { // repeating a deploy retries a job, but not a service that has used up its restarts
+		fmt.Fprintf(f.env.Err, "after fixing the cause, run \"muster service restart %s\"\n", f.name)
+	}
+	err := fmt.Errorf("service %s: tasks failed and will not be restarted", f.name)
+	if status := f.report.Failure.Status; f.opts.ExitStatus && status > 0 {
+		return &command.StatusError{Status: status, Err: err}
+	}
+	return err
 }
 
 // warnDeferred reports the slots that still have no node, even with --quiet.

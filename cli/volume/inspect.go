@@ -23,6 +23,7 @@ import (
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/retention"
 	"github.com/muster/muster/internal/volume/separate"
+	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/volume"
 )
 
@@ -142,23 +143,7 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	}
 	line("Created", human.Ago(v.GetVolume().GetCreatedAt(), now))
 	for _, h := range v.GetHolders() {
-		state := ""
-		if h.GetDown() {
-			state = ", which is down"
-		}
-		use := "used " + human.Ago(h.GetVolume().GetUsedAt(), now)
-		switch unwritten, standalone := volume.Unwritten(h.GetVolume()), h.GetVolume().GetStandalone(); {
-		case standalone && unwritten:
-			use = "created for standalone containers"
-		case standalone:
-			use += " by a standalone container"
-		case unwritten:
-			use = "only mounted read-only"
-		}
-		if volume.Superseded(v.GetVolume(), h.GetNodeId()) {
-			use += ", superseded"
-		}
-		line("On node", fmt.Sprintf("%s%s, %s", h.GetHostname(), state, use))
+		line("On node", describeCopy(v, h, now))
 	}
 	for _, c := range volume.Missing(v.GetVolume()) {
 		line("Missing copy", fmt.Sprintf("last seen on %s, used %s", c.GetHostname(), human.Ago(c.GetUsedAt(), now)))
@@ -175,4 +160,25 @@ func pretty(w io.Writer, v catalog.Volume, now time.Time) {
 	}
 	line("Services", strings.Join(v.GetServices(), " "))
 	line("Containers", strings.Join(v.Local.GetContainers(), " "))
+}
+
+// describeCopy names the node of a copy and its last use.
+func describeCopy(v catalog.Volume, h *controlpb.VolumeHolder, now time.Time) string {
+	state := ""
+	if h.GetDown() {
+		state = ", which is down"
+	}
+	use := "used " + human.Ago(h.GetVolume().GetUsedAt(), now)
+	switch unwritten, standalone := volume.Unwritten(h.GetVolume()), h.GetVolume().GetStandalone(); {
+	case standalone && unwritten:
+		use = "created for standalone containers"
+	case standalone:
+		use += " by a standalone container"
+	case unwritten:
+		use = "only mounted read-only"
+	}
+	if volume.Superseded(v.GetVolume(), h.GetNodeId()) {
+		use += ", superseded"
+	}
+	return fmt.Sprintf("%s%s, %s", h.GetHostname(), state, use)
 }

@@ -131,27 +131,7 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	r.files.StateDir = cfg.StateDir
 	r.names = newFeed(cfg, log.With("part", "names"))
 	r.children = r.newChildren()
-	address := cfg.Containerd
-	if address == "" {
-		dir, err := binDir(cfg)
-		if err != nil {
-			return nil, err
-		}
-		r.managed, err = containerd.NewManaged(containerd.ManagedConfig{
-			BinDir:   dir,
-			StateDir: cfg.containerdDir(),
-			RunDir:   filepath.Join(cfg.RunDir, "containerd"),
-			Log:      log,
-		})
-		if err != nil {
-			return nil, err
-		}
-		address = r.managed.Address()
-	} else if _, err := os.Stat(address); err != nil {
-		return nil, fmt.Errorf("--containerd: %w: is that containerd running?", err)
-	}
-	r.address = address
-	if r.client, err = containerd.Connect(address, containerd.Namespace); err != nil {
+	if err := r.connectContainerd(); err != nil {
 		return nil, err
 	}
 	r.images = images.New(images.Config{
@@ -162,6 +142,31 @@ func newRuntime(ctx context.Context, cfg Config, sock, dockerSock *socket, peers
 	r.diskWatch = newDiskWatch(r)
 	r.hostWatch = newHostWatch(r)
 	return r, r.initStandalone(ctx)
+}
+
+// connectContainerd creates the client of the external containerd, or else of a managed one.
+func (r *runtime) connectContainerd() (err error) {
+	r.address = r.cfg.Containerd
+	if r.address == "" {
+		dir, err := binDir(r.cfg)
+		if err != nil {
+			return err
+		}
+		r.managed, err = containerd.NewManaged(containerd.ManagedConfig{
+			BinDir:   dir,
+			StateDir: r.cfg.containerdDir(),
+			RunDir:   filepath.Join(r.cfg.RunDir, "containerd"),
+			Log:      r.log,
+		})
+		if err != nil {
+			return err
+		}
+		r.address = r.managed.Address()
+	} else if _, err := os.Stat(r.address); err != nil {
+		return fmt.Errorf("--containerd: %w: is that containerd running?", err)
+	}
+	r.client, err = containerd.Connect(r.address, containerd.Namespace)
+	return err
 }
 
 // containerdDir returns the state directory of the managed containerd, or "" if containerd is external.

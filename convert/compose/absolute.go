@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/convert/compose/internal/hostpath"
 	"github.com/muster/muster/convert/compose/internal/layout"
+	"github.com/muster/muster/convert/compose/model"
 	"github.com/muster/muster/convert/flags"
 	"github.com/muster/muster/internal/volume/hostdata"
 	projectvolume "github.com/muster/muster/internal/volume/project"
@@ -249,7 +250,7 @@ func reportAbsoluteBinds(p *project) {
 
 // rejectTogether records one error at the first of some values, with the lines of the others.
 func rejectTogether(values []value, message string) {
-	slices.SortStableFunc(values, value.Compare)
+	slices.SortStableFunc(values, model.Value.Compare)
 	var lines []string
 	for _, v := range values {
 		lines = append(lines, v.Where())

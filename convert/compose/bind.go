@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/convert/compose/internal/hostpath"
 	"github.com/muster/muster/convert/compose/internal/layout"
+	"github.com/muster/muster/convert/compose/model"
 	"github.com/muster/muster/convert/flags"
 	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -82,7 +83,7 @@ func warnOfUploads(p *project) {
 			paths = append(paths, projectvolume.Display(layout.Path(p.sourceOfBind(v))))
 		}
 		slices.Sort(paths)
-		slices.MinFunc(binds, value.Compare).Warnf(format, strings.Join(slices.Compact(paths), ", "))
+		slices.MinFunc(binds, model.Value.Compare).Warnf(format, strings.Join(slices.Compact(paths), ", "))
 	}
 }
 

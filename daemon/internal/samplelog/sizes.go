@@ -139,7 +139,7 @@ func (r *Recorder) sumByService(items []*systempb.Item) serviceSizes {
 // measure returns no items after an error, so their sizes are missing until the next scan.
 func (r *Recorder) measure(ctx context.Context, kind systempb.Kind) []*systempb.Item {
 	found := &itemStream{ctx: func() context.Context { return ctx }}
-	if err := r.Items.MeasureItems(&systempb.MeasureItemsRequest{Kind: kind}, found); err != nil && ctx.Err() == nil { //nolint:contextcheck // the stream has the context
+	if err := r.Items.MeasureItems(&systempb.MeasureItemsRequest{Kind: kind}, found); err != nil && ctx.Err() == nil {
 		r.Log.DebugContext(ctx, "cannot measure disk usage", "kind", kind, "err", err)
 	}
 	return found.items

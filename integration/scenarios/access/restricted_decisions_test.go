@@ -58,7 +58,7 @@ func decisionSubjects() map[string]bool {
 		subjects["object:"+string(stored.Get(i).Name())] = true
 	}
 	// These objects are on nodes or in repositories.
-	for _, kind := range strings.Fields("anonymous_volume snapshot replaced_data volume_copy stack_copy backup backup_file log timeline sample") {
+	for kind := range strings.FieldsSeq("anonymous_volume snapshot replaced_data volume_copy stack_copy backup backup_file log timeline sample") {
 		subjects["object:"+kind] = true
 	}
 	return subjects

@@ -90,9 +90,9 @@ func (s *site) sendThrough(proxy *requesthistory.History, client int, path strin
 
 func (s *site) pause() { time.Sleep(s.gap/2 + time.Duration(s.Int64N(int64(s.gap)))) }
 
-func (s *site) visit(path string, result requesthistory.Result) {
+func (s *site) visit(result requesthistory.Result) {
 	s.pause()
-	s.send(s.IntN(s.visitors), path, result)
+	s.send(s.IntN(s.visitors), "/", result)
 }
 
 // visitFor repeats a step at least n times, and for at least the given time.
@@ -135,7 +135,7 @@ func (s *site) expectFailing(want bool, when string) {
 func TestOutageLastsUntilASuccessAtAnyRate(t *testing.T) {
 	forEachSite(t, func(s *site) {
 		st, start := s.world.State, time.Now()
-		s.visitFor(7, 5*time.Minute, func(int) { s.visit("/", failed) })
+		s.visitFor(7, 5*time.Minute, func(int) { s.visit(failed) })
 		for range 5 {
 			traffic := s.measure()
 			if streak := traffic.Streak(st, s.route, time.Now()); streak == nil || !streak.IsOutage || traffic.HasRecovered(st, s.route, start, false) {
@@ -146,7 +146,7 @@ func TestOutageLastsUntilASuccessAtAnyRate(t *testing.T) {
 			s.send(0, "/", requesthistory.Maintenance)
 		}
 		time.Sleep(time.Minute)
-		s.visit("/", served)
+		s.visit(served)
 		s.expectFailing(false, "after a success")
 		if !s.measure().HasRecovered(st, s.route, start, false) {
 			s.Error("a success is not a recovery")
@@ -162,7 +162,7 @@ func TestLastingRiseIsReportedUntilItIsOver(t *testing.T) {
 				s.sendThrough(p, 0, "/checkout", served)
 			}
 			s.expectRise(func(client int) {
-				s.visit("/", served)
+				s.visit(served)
 				s.pause()
 				s.send(client, "/checkout", failed)
 			})
@@ -186,14 +186,14 @@ func TestLastingRiseIsReportedUntilItIsOver(t *testing.T) {
 func (s *site) expectRise(purchase func(client int)) {
 	st, start := s.world.State, time.Now()
 	s.visitFor(12, 8*time.Minute, func(i int) {
-		s.visit("/", served)
+		s.visit(served)
 		purchase(i % s.visitors)
 	})
 	if traffic := s.measure(); traffic.Streak(st, s.route, time.Now()) != nil || traffic.HasRecovered(st, s.route, start, true) {
 		s.Error("a third of the requests is an outage, or a recovery")
 	}
 	s.expectFailing(true, "with a third of errors")
-	s.visitFor(30, 2*time.Minute, func(int) { s.visit("/", served) })
+	s.visitFor(30, 2*time.Minute, func(int) { s.visit(served) })
 	s.expectFailing(false, "after the errors")
 	if !s.measure().HasRecovered(st, s.route, start, true) {
 		s.Error("the rise never ends")
@@ -213,18 +213,18 @@ func TestHarmlessRequestsAreNoFailure(t *testing.T) {
 				s.send(1000+i, fmt.Sprint("/junk", n), failed)
 			}
 		},
-		"a maintenance page":     func(s *site, _ int) { s.visit("/", requesthistory.Maintenance) },
+		"a maintenance page":     func(s *site, _ int) { s.visit(requesthistory.Maintenance) },
 		"a broken client, alone": func(s *site, _ int) { time.Sleep(s.gap); s.send(1000, "/", failed) },
 		"a broken client among visitors": func(s *site, _ int) {
-			s.visit("/", served)
+			s.visit(served)
 			s.send(1000, "/", failed)
 			s.send(1000, "/", failed)
 		},
 		"rare errors": func(s *site, i int) {
-			s.visit("/", map[bool]requesthistory.Result{true: failed, false: served}[i%12 == 0])
+			s.visit(map[bool]requesthistory.Result{true: failed, false: served}[i%12 == 0])
 		},
 		"a restart": func(s *site, i int) {
-			s.visit("/", map[bool]requesthistory.Result{true: requesthistory.Unreachable, false: served}[i < 4])
+			s.visit(map[bool]requesthistory.Result{true: requesthistory.Unreachable, false: served}[i < 4])
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -240,7 +240,7 @@ func TestHarmlessRequestsAreNoFailure(t *testing.T) {
 
 func TestSuccessesOnAnOlderNodeRefuteAStreak(t *testing.T) {
 	forEachSite(t, func(s *site) {
-		s.visitFor(7, 5*time.Minute, func(int) { s.visit("/", failed) })
+		s.visitFor(7, 5*time.Minute, func(int) { s.visit(failed) })
 		traffic := s.measure()
 		counts := &routestatspb.Counts{Outcomes: &routestatspb.Outcomes{Served: 1}}
 		traffic.addHistory(&routestatspb.RouteTraffic{Host: "shop.test", Path: "/", OwnerId: s.route.GetOwnerId(), Counts: counts})
@@ -257,7 +257,7 @@ func TestRouteWithoutARecordedSuccessIsAnOutageOnlyAfterARestart(t *testing.T) {
 		s.gap = time.Minute
 		for _, isRestarted := range []bool{false, true} {
 			s.proxies = []*requesthistory.History{requesthistory.New()}
-			s.visitFor(7, 5*time.Minute, func(int) { s.visit("/", failed) })
+			s.visitFor(7, 5*time.Minute, func(int) { s.visit(failed) })
 			if streak := s.measure().Streak(s.world.State, s.route, time.Now()); streak == nil || streak.IsOutage != isRestarted {
 				t.Errorf("restarted: %t; got %+v", isRestarted, streak)
 			}

@@ -59,7 +59,7 @@ func (r Reader) resolve(request *eventspb.GetTimelineRequest) (s subject, warnin
 	}
 	if len(found) == 0 {
 		what := strings.Replace(strings.Join(kinds, ", "), ", node", " or node", 1)
-		return s, nil, cmp.Or(err, error(errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no %s %s exists or has a history", what, text.Quote(name)))))
+		return s, nil, cmp.Or(err, errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no %s %s exists or has a history", what, text.Quote(name))))
 	}
 	for _, other := range found[1:] {
 		warnings = append(warnings, fmt.Sprintf("this is the timeline of the %s; for that of the %s, specify %[2]s/%s", found[0].kind, other.kind, other.name))

@@ -44,6 +44,9 @@ func (n *night) checkLeak(t *testing.T) {
 	shop := n.timeline(t, "shop")
 	shop.find(t, "deploy shop alice ENTRY_BYTES", n.leak)
 	shop.find(t, "crash shop_cache OOM", period{n.leak.to, n.reboot.from})
+	if i := slices.IndexFunc(shop, matching("resolved out-of-memory")); i >= 0 && shop[i].Time.Before(n.repair.from) {
+		t.Errorf("%v precedes the repair at %v", shop[i], n.repair.from)
+	}
 	memory := n.samples(t, "service stats shop_cache", "service", "{{.MemPeakBytes}}")
 	checkGrowth(t, memory, n.leak, 16<<20)
 }
@@ -52,7 +55,7 @@ func (n *night) checkDisk(t *testing.T) {
 	n.timeline(t, "blog").find(t, "deploy blog bob THUMBNAIL_BYTES", n.diskFills)
 	worker := n.timeline(t, n.worker.Name)
 	worker.find(t, "finding disk-full blog_media", period{n.diskFills.from, n.election.from})
-	worker.find(t, "resolved disk-full", period{n.election.to, n.reboot.from})
+	worker.find(t, "resolved disk-full", period{n.election.to, n.reboot.to})
 	size := n.samples(t, "volume stats blog_media", "volume", "{{.DiskBytes}}")
 	checkGrowth(t, size, n.diskFills, 64<<20)
 }
@@ -75,7 +78,7 @@ func (n *night) checkCrashLoop(t *testing.T) {
 	mailer.find(t, "deploy alice QUEUE", n.crashLoop)
 	mailer.find(t, "crash shop_mailer", period{n.crashLoop.from, n.crashLoop.to.Add(time.Minute)})
 	mailer.find(t, "finding exits-at-once", period{n.crashLoop.from, n.election.from})
-	mailer.find(t, "resolved exits-at-once", period{n.election.to, n.reboot.from})
+	mailer.find(t, "resolved exits-at-once", period{n.repair.from, n.reboot.to})
 	if !strings.Contains(n.why, firstCrash) || strings.Contains(n.why, "\x1b") {
 		t.Errorf("why must quote the first crash, without its escape character: %q", n.why)
 	}

@@ -29,9 +29,9 @@ type night struct {
 	mail   mailServer
 	worker *nodes.Node
 
-	slowRelease, leak, diskFills, crashLoop, reboot, election period
-	oldLeader, newLeader                                      *nodes.Node
-	why                                                       string // the diagnosis of the crash loop under the new leader
+	slowRelease, leak, diskFills, crashLoop, election, repair, reboot period
+	oldLeader, newLeader                                              *nodes.Node
+	why                                                               string // the diagnosis of the crash loop under the new leader
 }
 
 func startNight(t *testing.T) *night {
@@ -120,7 +120,7 @@ func (n *night) pass() {
 	n.shell.Must("find " + n.worker.StateDir() + "/volumes -name thumbnails -exec truncate --size 0 {} +")
 	n.AwaitReady(len(n.Nodes))
 	n.deploy("blog", "")
-	n.deploy("shop", slow)
+	n.repair = n.stage("the shop is repaired", func() { n.deploy("shop", slow) })
 	n.awaitFinding("exits-at-once shop_mailer", false)
 	n.awaitFinding("disk-full "+n.worker.Name, false)
 

@@ -72,7 +72,7 @@ type start struct {
 }
 
 func sinceKind(env *command.Env) flags.Kind[start] {
-	return flags.Kind[start]{Name: "time", Parse: func(s string) (start, error) {
+	return flags.Kind[start]{Name: "duration", Parse: func(s string) (start, error) {
 		at, err := logprint.TimeKind(env).Parse(s)
 		switch d, notDuration := duration.Parse(s); {
 		case err != nil || notDuration != nil || d > usage.Retention:

@@ -91,7 +91,7 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 	if err != nil {
 		return nil, err
 	}
-	all := review.Warnings(admit.Command)
+	all := review.WarningDetails(admit.Command)
 	return &controlpb.RemoveServiceResponse{Id: id, Warnings: warning.Texts(all), WarningDetails: all}, nil
 }
 
@@ -124,7 +124,7 @@ func (s *Server) perform(ctx context.Context, w once.Write[*clusterpb.Service]) 
 
 // warnings returns the warnings of a write. unresolved are those about its failed image lookups.
 func (s *Server) warnings(ctx context.Context, w written, unresolved ...string) []*controlpb.Warning {
-	all := append(warning.Coded("image-lookup", unresolved), w.review.Warnings(admit.Command)...)
+	all := append(warning.Coded("image-lookup", unresolved), w.review.WarningDetails(admit.Command)...)
 	checks := probe.Checks{Listeners: s.Listeners, Findings: s.Findings.Warnings}
 	for _, svc := range w.review.Services {
 		all = append(all, checks.Warnings(ctx, w.review.After, w.review.Services, svc.New)...)

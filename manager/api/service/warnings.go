@@ -1,7 +1,6 @@
 package service
 
 import (
-	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/manager/internal/admit"
 	"github.com/muster/muster/manager/internal/admit/probe"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -11,7 +10,7 @@ import (
 // Warnings returns the warnings for a service that was written to st. The "before" argument is the service's previous
 // version, or nil if the service is new.
 func Warnings(st *state.State, before, svc *clusterpb.Service) []string {
-	return warning.Texts(admit.Written(st, before, svc).Warnings(admit.Command, admit.GuardsOff))
+	return admit.Written(st, before, svc).Warnings(admit.Command, admit.GuardsOff)
 }
 
 // StrandedDependents returns a warning for each service that depends on a removed service.

@@ -87,7 +87,7 @@ func (s *Server) RestartStack(ctx context.Context, r *controlpb.RestartStackRequ
 		},
 		Answer: func(st *state.State, _ string) (*controlpb.RestartStackResponse, error) {
 			services := s.views(st, plan.Restarted(st, r.GetStack(), r.GetServices()))
-			all := review.Warnings(admit.Compose)
+			all := review.WarningDetails(admit.Compose)
 			return &controlpb.RestartStackResponse{Services: services, Warnings: warning.Texts(all), WarningDetails: all}, nil
 		},
 	}.Do(ctx, s.Store)
@@ -140,7 +140,7 @@ func (s *Server) write(ctx context.Context, name string, onlyPlan bool, decide f
 	addWarnings := func(st *state.State) {
 		checks := probe.Checks{Listeners: s.Listeners, Findings: s.Findings.Warnings}
 		probed := checks.Warnings(ctx, st, review.Services, state.StackServices(st, name)...)
-		p.Report.WarningDetails = append(review.Warnings(admit.Compose), probed...)
+		p.Report.WarningDetails = append(review.WarningDetails(admit.Compose), probed...)
 		p.Report.Warnings = slices.Concat(p.Report.GetWarnings(), warning.Texts(p.Report.GetWarningDetails()))
 		p.Report.ToConfirm = append(p.Report.ToConfirm, review.ToConfirm()...)
 	}

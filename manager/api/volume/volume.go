@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/api/warning"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/manager/api/once"
@@ -143,7 +142,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *controlpb.CreateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	v.Warnings = append(v.Warnings, warning.Texts(review.Warnings(admit.Command))...)
+	v.Warnings = append(v.Warnings, review.Warnings(admit.Command)...)
 	return &controlpb.CreateVolumeResponse{Volume: s.withWarnings(v, r.GetSpec().GetLabels())}, nil
 }
 
@@ -177,7 +176,7 @@ func (s *Server) UpdateVolume(ctx context.Context, r *controlpb.UpdateVolumeRequ
 	if err != nil {
 		return nil, err
 	}
-	warnings := append(warning.Texts(review.Warnings(admit.Command)), releaseWarnings(s.Store.State(), r)...)
+	warnings := append(review.Warnings(admit.Command), releaseWarnings(s.Store.State(), r)...)
 	return &controlpb.UpdateVolumeResponse{Volume: s.withWarnings(v, r.GetAddLabels()), Warnings: warnings}, nil
 }
 

@@ -130,8 +130,13 @@ func (r Result) Rejection() error {
 	return nil
 }
 
-// Warnings returns the objections that do not reject the change, ordered by subject.
-func (r Result) Warnings(origin Origin, except ...Code) (warnings []*controlpb.Warning) {
+// Warnings returns the texts of [Result.WarningDetails].
+func (r Result) Warnings(origin Origin, except ...Code) []string {
+	return warning.Texts(r.WarningDetails(origin, except...))
+}
+
+// WarningDetails returns the objections that do not reject the change, ordered by subject.
+func (r Result) WarningDetails(origin Origin, except ...Code) (warnings []*controlpb.Warning) {
 	if r.After == nil {
 		return nil
 	}

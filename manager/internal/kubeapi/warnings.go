@@ -34,13 +34,13 @@ func (s *Server) warnings(ctx context.Context, st *state.State, review admit.Res
 			warning.Coded("binding-conflict", authz.NewConflicts(review.Before, st, r)))
 	}
 	if !r.GetUndo() {
-		return append(all, review.Warnings(admit.Kubernetes)...)
+		return append(all, review.WarningDetails(admit.Kubernetes)...)
 	}
 	review.Restored = make(map[string]*clusterpb.SpecRecord)
 	for _, svc := range review.Services {
 		review.Restored[svc.New.GetId()] = restored(svc.New)
 	}
-	return append(all, review.Warnings(admit.Kubernetes, admit.GuardsOff)...)
+	return append(all, review.WarningDetails(admit.Kubernetes, admit.GuardsOff)...)
 }
 
 // publishers returns the written services, and a service with the ports of each written balancer.

@@ -27,7 +27,7 @@ import (
 const buildReminder = 2 * time.Minute
 
 // runBuild runs "muster compose build" on the files. Without a terminal, or with --quiet, it shows the build's progress only
-// if the build fails.
+// if the build fails. It always shows the helper's warnings.
 func (s *source) runBuild(ctx context.Context, env *command.Env, files *compose.Options) error {
 	args := slices.Concat([]string{"compose", "--project-name", strings.ToLower(files.Name)},
 		repeatFlag("--file", files.Files), repeatFlag("--env-file", files.EnvFiles), repeatFlag("--profile", files.Profiles))
@@ -49,6 +49,11 @@ func (s *source) runBuild(ctx context.Context, env *command.Env, files *compose.
 	stop()
 	if err != nil {
 		_, _ = withheld.WriteTo(env.Err) // the build's error matters more
+	}
+	for text := range strings.Lines(withheld.String()) {
+		if strings.HasPrefix(text, "muster: warning: ") {
+			fmt.Fprint(env.Err, text)
+		}
 	}
 	if _, failed := errors.AsType[*command.StatusError](err); failed {
 		return cmp.Or(ctx.Err(), errors.New("the build failed; the stack was not changed"))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -161,12 +162,19 @@ func Covers(mounts []*clusterpb.Mount, at string) bool {
 	return slices.ContainsFunc(mounts, func(m *clusterpb.Mount) bool { return within(at, MountPath(m)) })
 }
 
+// ReplacesImageVolume reports whether a container has its own content at the clean path of an image's volume, so that
+// the volume is not created. Secrets and configs are read-only, so they do not replace a volume below them.
+func ReplacesImageVolume(c *clusterpb.ContainerSpec, at string) bool {
+	isAt := func(ref *clusterpb.FileReference) bool { return !ref.GetEnv() && file.Path(ref) == at }
+	return Covers(c.GetMounts(), at) || slices.ContainsFunc(c.GetFiles(), isAt)
+}
+
 // AnonymousVolumes returns the sorted paths of the known volumes that a service's images declare. It omits a path
-// if a mount covers it. Each such volume is removed with its task.
+// that the container replaces. Each such volume is removed with its task.
 func AnonymousVolumes(svc *clusterpb.Service) (paths []string) {
 	for _, c := range svc.GetSpec().GetTask().GetContainers() {
 		for _, at := range pod.Resolved(svc.GetImages(), c.GetImage()).GetVolumes() {
-			if !Covers(c.GetMounts(), at) {
+			if !ReplacesImageVolume(c, at) {
 				paths = append(paths, at)
 			}
 		}

@@ -25,11 +25,11 @@ func Is(m *clusterpb.Mount) bool {
 	return m.GetVolume() != nil && v.GetName() == "" && !volume.IsExternal(v) && !m.GetReadOnly()
 }
 
-// Mounts returns a container's mounts, followed by one for each known volume of its image that they do not cover.
+// Mounts returns a container's mounts, followed by one for each known volume of its image that it does not replace.
 func Mounts(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*clusterpb.Mount {
 	mounts := slices.Clone(c.GetMounts())
 	for _, at := range pod.Resolved(images, c.GetImage()).GetVolumes() {
-		if !spec.Covers(c.GetMounts(), at) {
+		if !spec.ReplacesImageVolume(c, at) {
 			source := &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{}}
 			mounts = append(mounts, &clusterpb.Mount{Target: at, Source: source})
 		}

@@ -24,7 +24,7 @@ func keepImageVolumes(want *clusterpb.ServiceSpec, images []*clusterpb.ResolvedI
 		}
 		for _, at := range resolved.GetVolumes() {
 			declared = true
-			if !spec.Covers(c.GetMounts(), at) {
+			if !spec.ReplacesImageVolume(c, at) {
 				v := &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: imageVolumeName(want.GetName(), c.GetName(), at)}}
 				c.Mounts = append(c.GetMounts(), &clusterpb.Mount{Target: at, Source: &clusterpb.Mount_Volume{Volume: v}})
 			}

@@ -175,15 +175,18 @@ func rootPropagation(of string) string {
 
 // withImageVolumes adds an anonymous volume for each volume that the image declares, as Docker does. It
 // skips a path if the service has a mount at or above it, because that mount already stores the
-// data.
-func (x *Executor) withImageVolumes(ctx context.Context, taskID string, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
-	own := list
+// data, or if the volume would hide a secret or config.
+func (x *Executor) withImageVolumes(ctx context.Context, t *clusterpb.Task, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
+	own := &clusterpb.ContainerSpec{Files: pod.Main(t.GetSpec()).GetFiles()}
+	for _, m := range list {
+		own.Mounts = append(own.Mounts, m.Mount)
+	}
 	for _, p := range imageref.Volumes(img.Config.Volumes) {
-		if slices.ContainsFunc(own, func(m resolvedMount) bool { return spec.Covers([]*clusterpb.Mount{m.Mount}, p) }) {
+		if spec.ReplacesImageVolume(own, p) {
 			continue
 		}
 		v := &clusterpb.VolumeMount{}
-		at, err := x.cfg.Volumes.Volume(ctx, taskID, len(list), v)
+		at, err := x.cfg.Volumes.Volume(ctx, t.GetId(), len(list), v)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s of the image: %w", text.Quote(p), err)
 		}

@@ -144,7 +144,7 @@ func (x *Executor) create(ctx context.Context, r executor.Request, node template
 	if err := cmp.Or(err, snapshot.Wait()); err != nil {
 		return err
 	}
-	if mounts, err = x.withImageVolumes(ctx, t.GetId(), mounts, img); err != nil {
+	if mounts, err = x.withImageVolumes(ctx, t, mounts, img); err != nil {
 		return err
 	}
 	emptyMount := findNewVolume(mounts)

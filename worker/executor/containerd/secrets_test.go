@@ -7,11 +7,12 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/muster/muster/proto/file"
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/configtree"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
 )
 
@@ -119,5 +120,17 @@ touch: /secret/x: Read-only file system
 	}
 	if err := n.Release(t.Context(), one.GetId()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestConfigTreeReplacesImageVolume(t *testing.T) {
+	n := startNode(t)
+	n.busybox(t, "volumes:1", func(c *v1.Config) { c.Volumes = map[string]struct{}{"/conf": {}, "/conf/cache": {}} })
+	one := task("volumes:1", "exec 2>&1; cat /conf/site.in; touch /conf/x /conf/cache/x; true", func(s *clusterpb.TaskSpec) {
+		pod.Main(s).Files = []*clusterpb.FileReference{{Kind: file.Config, Name: "conf"}}
+	})
+	one.Files = []*clusterpb.ResolvedFile{{Kind: file.Config, Name: "conf", FileId: "upload", Revision: 1, Tree: true}}
+	if got, want := n.output(t, one), "site\ntouch: /conf/x: Read-only file system\n"; got != want {
+		t.Errorf("printed %q, want %q", got, want)
 	}
 }

@@ -86,6 +86,9 @@ func queryHosts(p *project) projectvolume.Hosts {
 		if s.Chosen == nil && path.IsAbs(s.Host) {
 			queried = append(queried, s.Host)
 		}
+		if s.Chosen == nil && hostpath.IsDockerSocket(s.Host) {
+			queried = append(queried, hostpath.EngineSocket)
+		}
 	}
 	for _, workload := range p.Workloads() {
 		for _, v := range hostDevices(workload) {
@@ -199,7 +202,8 @@ func addDeployedState(p *project, s *absoluteSource, workload value, at *cluster
 	if current := deployedBind(p, workload, at.GetTarget()); current != "" && path.Clean(current) != s.Host {
 		suffix := strings.TrimSuffix(path.Join("/", strings.TrimPrefix(s.path, projectvolume.Home)), "/")
 		s.Replaces = "the host path " + current
-		if s.OfClient && strings.HasSuffix(current, suffix) {
+		isReplacedSocket := hostpath.IsDockerSocket(s.Host) && current == hostpath.EngineSocket
+		if isReplacedSocket || s.OfClient && strings.HasSuffix(current, suffix) {
 			s.Moved = current
 		}
 	}

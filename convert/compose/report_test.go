@@ -49,6 +49,16 @@ func TestLostDockerSocketIsRejected(t *testing.T) {
 	bindTrial{mounts: mounts, want: "error .* /run/muster/docker.sock: mount that path instead, and keep the target"}.run(t, state)
 }
 
+func TestDockerSocketIsReplacedForGood(t *testing.T) {
+	const mounts, replaced = "/var/run/docker.sock:/a", "host /run/muster/docker.sock.*root access to every node.*"
+	state := newState()
+	bindTrial{mounts: mounts, nodes: "/muster/docker.sock|", want: "error no node has Docker's socket.*"}.run(t, state)
+	for _, nodes := range []string{"/muster/docker.sock", "/muster/docker.sock|down", "/docker.sock"} {
+		bindTrial{mounts: mounts, nodes: nodes, want: replaced}.run(t, state)
+	}
+	bindTrial{mounts: mounts, nodes: "/muster/docker.sock", lists: "host: [/var/run/docker.sock]", want: "host /var/run/docker.sock"}.run(t, state)
+}
+
 func TestDevicesAreLookedUp(t *testing.T) {
 	const device = "devices: [/dev/x], "
 	for _, b := range []bindTrial{

@@ -49,7 +49,7 @@ type Source struct {
 	// IsBound is true if the stack mounts Host. Replaces describes other content that it mounts at one of the targets.
 	IsBound  bool
 	Replaces string
-	// Moved is the host path that the stack mounts for the same path of another client, if there is one.
+	// Moved is the host path that the stack mounts for the same path of another client, or for Docker's socket.
 	Moved string
 	// IsStored is true if the stack has a volume or an upload for the path.
 	IsStored bool
@@ -113,10 +113,8 @@ func (q query) decide() Decision {
 		return Decision{Action: Reject, Message: q.Name + " is a socket or an interface of the kernel: remove it from x-muster.data and x-muster.upload"}
 	case q.Chosen != nil:
 		return Decision{Action: *q.Chosen}
-	case isDockerSocket(q.Host) && !q.idle && eligible.isAbsent():
-		// The daemon option docker-socket would work too, but a server that replaces a lost one does not have it.
-		return Decision{Action: Reject, Message: "no node has Docker's socket, but the nodes serve its API at /run/muster/docker.sock: " +
-			"mount that path instead, and keep the target"}
+	case IsDockerSocket(q.Host) && (q.Moved == EngineSocket || !q.idle && eligible.isAbsent()):
+		return q.replaceDockerSocket()
 	case q.IsBound:
 		return q.decideBound(eligible)
 	case q.Moved != "" && (cannotBind || eligible.isAbsent()):
@@ -134,6 +132,20 @@ func (q query) decide() Decision {
 		return q.decideFound()
 	}
 	return q.decideNotFound(eligible)
+}
+
+// replaceDockerSocket mounts muster's socket. The daemon option docker-socket would work too, but a server that replaces a
+// lost one does not have it.
+func (q query) replaceDockerSocket() Decision {
+	engine := query{Source: &Source{Host: EngineSocket}, hosts: q.hosts}.survey(q.Mounts...)
+	if q.Moved != EngineSocket && len(engine.missing) > 0 {
+		return Decision{Action: Reject, Message: "no node has Docker's socket, but each serves its API in its run directory, " +
+			"by default at " + EngineSocket + ": mount that path instead, and keep the target"}
+	}
+	d := q.warn(Keep, "is replaced by %s, which has the same API and, on a manager, gives root access to every node; "+
+		"to confirm this, mount that path instead", EngineSocket)
+	d.Host = EngineSocket
+	return d
 }
 
 // decideNotFound decides for a path without stored data that no eligible node has reported.

@@ -19,6 +19,9 @@ const (
 	programDirs = "/bin /sbin /usr/bin /usr/sbin /usr/local/bin /usr/local/sbin"
 )
 
+// EngineSocket is where a node with the default run directory serves Docker's API.
+const EngineSocket = "/run/muster/docker.sock"
+
 func bindOf(host string) *clusterpb.Mount {
 	return &clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: host}}}
 }
@@ -32,7 +35,8 @@ func isInterface(host string) bool {
 	return len(spec.WritableBinds(&clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}})) == 0
 }
 
-func isDockerSocket(host string) bool {
+// IsDockerSocket reports whether a path is the usual one of Docker's API.
+func IsDockerSocket(host string) bool {
 	return host == "/var/run/docker.sock" || host == "/run/docker.sock"
 }
 

@@ -35,9 +35,11 @@ func TestCrashLoopKeepsItsFirstCrash(t *testing.T) {
 		}
 		o.ExpectSent(hook, "the first crash logged: hello from w1", 1)
 
-		// The evidence ages like any task once the loop is over.
+		// The evidence outlasts the update that ends the loop, until newer tasks fill the history.
 		c.Nodes["w2"].Runtime.Script("db", executortest.Behaviour{})
-		for range 5 {
+		o.Run(m1, "service update -q --force db", 0, "")
+		o.RunWithInput("m1", "", "service logs db", 0, "hello from w1")
+		for range 4 {
 			o.Run(m1, "service update -q --force db", 0, "")
 		}
 		o.RunWithInput("m1", "", "service ps db --format {{.Node}}", 0, `\A(w2\n){5}\z`)

@@ -20,18 +20,26 @@ import (
 // Index returns the index in s.Tasks of the first of several consecutive crashes, or -1. Only the slot's newest task may have
 // followed them. A new version, or a task that has stayed up, starts a new streak.
 func Index(s slot.Slot) int {
-	latest := 0
-	if !hasCrashed(s.Newest()) {
-		latest = 1
-	}
-	first := latest
-	for first+1 < len(s.Tasks) && follows(s.Tasks[first], s.Tasks[first+1]) {
-		first++
-	}
-	if first == latest {
+	first, last := LatestStreak(s)
+	if isCurrent := last == 0 || last == 1 && !hasCrashed(s.Newest()); !isCurrent {
 		return -1
 	}
 	return first
+}
+
+// LatestStreak returns the indexes in s.Tasks of the first and last crash of the slot's latest streak, even if it is
+// over. Both are -1 if there is none.
+func LatestStreak(s slot.Slot) (first, last int) {
+	for last := range s.Tasks {
+		first := last
+		for first+1 < len(s.Tasks) && follows(s.Tasks[first], s.Tasks[first+1]) {
+			first++
+		}
+		if first > last {
+			return first, last
+		}
+	}
+	return -1, -1
 }
 
 // follows reports whether t has crashed soon after an earlier task of the same version.

@@ -169,13 +169,13 @@ func (r reaper) pruneHistory(s slot.Slot, status *clusterpb.JobStatus) (changes 
 	return changes
 }
 
-// evidenceIn returns the first crash of a slot's crash loop and the task before it, as far as the history has room for them
-// beside the newest task and the latest crash.
+// evidenceIn returns the first crash of a slot's latest crash loop and the task before it, as far as the history has room for
+// them beside the loop's last crash and the tasks after it.
 func (r reaper) evidenceIn(s slot.Slot) []*clusterpb.Task {
-	const newest = 2
-	first := firstcrash.Index(s)
-	if first < 0 || r.limit <= newest {
+	first, last := firstcrash.LatestStreak(s)
+	room := r.limit - 1 - max(last, 1)
+	if first < 0 || room <= 0 {
 		return nil
 	}
-	return s.Tasks[first:min(first+2, first+r.limit-newest, len(s.Tasks))]
+	return s.Tasks[first:min(first+2, first+room, len(s.Tasks))]
 }

@@ -79,6 +79,9 @@ func (n *night) checkCrashLoop(t *testing.T) {
 	mailer.find(t, "crash shop_mailer", period{n.crashLoop.from, n.crashLoop.to.Add(time.Minute)})
 	mailer.find(t, "finding exits-at-once", period{n.crashLoop.from, n.election.from})
 	mailer.find(t, "resolved exits-at-once", period{n.repair.from, n.reboot.to})
+	if logs := n.output(t, "muster service logs shop_mailer"); !strings.Contains(logs, firstCrash) {
+		t.Errorf("the repair has deleted the log of the first crash: %q", logs)
+	}
 	if !strings.Contains(n.why, firstCrash) || strings.Contains(n.why, "\x1b") {
 		t.Errorf("why must quote the first crash, without its escape character: %q", n.why)
 	}

@@ -118,6 +118,7 @@ func TestWatchdog(t *testing.T) {
 	before := m.must(task)
 	m.must("test $(tr '\\0' '\\n' </proc/" + containerd + "/environ | grep -cE '^(NOTIFY_SOCKET|WATCHDOG_)') = 0")
 	m.must("pid=" + containerd + "; kill -STOP $pid; sleep 10; kill -CONT $pid")
+	m.await("muster swarm health >/dev/null", "") // an upgrade does not start while containerd is reported as frozen
 	m.must("mv /var/next /usr/bin/muster; muster swarm upgrade --monitor 0s; sleep 10")
 	m.await(restarts, "0")
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -122,7 +123,13 @@ func (n *night) pass() {
 	n.deploy("blog", "")
 	n.repair = n.stage("the shop is repaired", func() { n.deploy("shop", slow) })
 	n.awaitFinding("exits-at-once shop_mailer", false)
-	n.awaitFinding("disk-full "+n.worker.Name, false)
+	// The finding of a node that shuts down before its recovery is confirmed ends only after the reboot.
+	n.Eventually("the timeline to have the end of disk-full", 3*time.Minute, func() error {
+		if entries := n.timeline(n.t, n.worker.Name); !slices.ContainsFunc(entries, matching("resolved disk-full")) {
+			return fmt.Errorf("timeline: %v", entries)
+		}
+		return nil
+	})
 
 	n.reboot = n.stage("the worker reboots", func() {
 		n.worker.Shutdown()

@@ -50,9 +50,9 @@ func (s *source) runBuild(ctx context.Context, env *command.Env, files *compose.
 	if err != nil {
 		_, _ = withheld.WriteTo(env.Err) // the build's error matters more
 	}
-	for text := range strings.Lines(withheld.String()) {
-		if strings.HasPrefix(text, "muster: warning: ") {
-			fmt.Fprint(env.Err, text)
+	for printed := range strings.Lines(withheld.String()) {
+		if strings.HasPrefix(printed, "muster: warning: ") {
+			fmt.Fprint(env.Err, printed)
 		}
 	}
 	if _, failed := errors.AsType[*command.StatusError](err); failed {

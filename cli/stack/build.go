@@ -50,6 +50,7 @@ func (s *source) runBuild(ctx context.Context, env *command.Env, files *compose.
 	if err != nil {
 		_, _ = withheld.WriteTo(env.Err) // the build's error matters more
 	}
+	// The helper's standard error also carries progress, and Windows cannot pass a third stream to a process.
 	for printed := range strings.Lines(withheld.String()) {
 		if strings.HasPrefix(printed, "muster: warning: ") {
 			fmt.Fprint(env.Err, printed)

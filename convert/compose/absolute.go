@@ -30,11 +30,8 @@ type absoluteSource struct {
 }
 
 // binds returns the binds of a workload and of its pre_start steps.
-func binds(workload value) (all []value) {
-	for _, container := range append(workload.Get("pre_start").Items(), workload) {
-		all = append(all, slices.DeleteFunc(container.Get("volumes").Items(), func(v value) bool { return v.Get("type").Text() != "bind" })...)
-	}
-	return all
+func binds(workload value) []value {
+	return slices.DeleteFunc(containerItems(workload, "volumes"), func(v value) bool { return v.Get("type").Text() != "bind" })
 }
 
 // expand returns the clean absolute form of a path.
@@ -191,14 +188,12 @@ func addDeployedState(p *project, s *absoluteSource, workload value, at *cluster
 	deployed := p.deploy.Deployed(p.name)
 	for _, svc := range deployed.Objects.GetServices() {
 		s.IsBound = s.IsBound || slices.ContainsFunc(pod.Mounts(svc.GetSpec().GetTask()), hostdata.Dir{Source: s.Host}.IsSourceOf)
-		if svc.GetSpec().GetName() != p.serviceName(workload.Key()) {
-			continue
-		}
-		if hostdata.Lists(svc.GetSpec(), hostdata.OmittedBindsLabel, at) {
-			s.Substitute = hostpath.Omit
-		}
-		s.Replaces = cmp.Or(s.Replaces, s.describeStored(deployed, svc.GetSpec().GetTask(), at.GetTarget()))
 	}
+	own := p.deployedSpec(workload)
+	if hostdata.Lists(own, hostdata.OmittedBindsLabel, at) {
+		s.Substitute = hostpath.Omit
+	}
+	s.Replaces = cmp.Or(s.Replaces, s.describeStored(deployed, own.GetTask(), at.GetTarget()))
 	if current := deployedBind(p, workload, at.GetTarget()); current != "" && path.Clean(current) != s.Host {
 		suffix := strings.TrimSuffix(path.Join("/", strings.TrimPrefix(s.path, projectvolume.Home)), "/")
 		s.Replaces = "the host path " + current

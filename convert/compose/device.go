@@ -12,14 +12,11 @@ import (
 
 // hostDevices returns the devices that a workload's tasks need at the deploy. It omits CDI names, which the scheduler
 // checks.
-func hostDevices(workload value) (all []value) {
+func hostDevices(workload value) []value {
 	if isIdle(workload) {
 		return nil
 	}
-	for _, container := range append(workload.Get("pre_start").Items(), workload) {
-		all = append(all, container.Get("devices").Items()...)
-	}
-	return slices.DeleteFunc(all, func(v value) bool { return !path.IsAbs(devicePath(v)) })
+	return slices.DeleteFunc(containerItems(workload, "devices"), func(v value) bool { return !path.IsAbs(devicePath(v)) })
 }
 
 func devicePath(device value) string { return path.Clean(device.Get("source").Text()) }
@@ -51,10 +48,5 @@ func hasDeployedDevice(p *project, workload value, at string) bool {
 	hasDevice := func(c *clusterpb.ContainerSpec) bool {
 		return slices.ContainsFunc(c.GetDevices(), func(d *clusterpb.Device) bool { return path.Clean(d.GetPath()) == at })
 	}
-	for _, svc := range p.deploy.Deployed(p.name).Objects.GetServices() {
-		if svc.GetSpec().GetName() == p.serviceName(workload.Key()) {
-			return slices.ContainsFunc(svc.GetSpec().GetTask().GetContainers(), hasDevice)
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.deployedSpec(workload).GetTask().GetContainers(), hasDevice)
 }

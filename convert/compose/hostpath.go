@@ -50,11 +50,9 @@ func isNewVolume(p *project, source string) bool {
 
 // deployedBind returns the host path that the deployed version of a workload mounts at a target, or "".
 func deployedBind(p *project, workload value, target string) string {
-	for _, svc := range p.deploy.Deployed(p.name).Objects.GetServices() {
-		for _, m := range pod.Mounts(svc.GetSpec().GetTask()) {
-			if svc.GetSpec().GetName() == p.serviceName(workload.Key()) && m.GetTarget() == target {
-				return m.GetBind().GetSource()
-			}
+	for _, m := range pod.Mounts(p.deployedSpec(workload).GetTask()) {
+		if m.GetTarget() == target {
+			return m.GetBind().GetSource()
 		}
 	}
 	return ""

@@ -165,3 +165,21 @@ func validated[T any](p *project, v value, read func(*project, value) T, validat
 	}
 	return result
 }
+
+// deployedSpec returns the spec of a workload's service in the cluster, or nil.
+func (p *project) deployedSpec(workload value) *clusterpb.ServiceSpec {
+	for _, svc := range p.deploy.Deployed(p.name).Objects.GetServices() {
+		if svc.GetSpec().GetName() == p.serviceName(workload.Key()) {
+			return svc.GetSpec()
+		}
+	}
+	return nil
+}
+
+// containerItems returns the items of a list in the pre_start steps of a workload, and then in the workload itself.
+func containerItems(workload value, key string) (all []value) {
+	for _, container := range append(workload.Get("pre_start").Items(), workload) {
+		all = append(all, container.Get(key).Items()...)
+	}
+	return all
+}

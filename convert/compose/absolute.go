@@ -197,8 +197,10 @@ func addDeployedState(p *project, s *absoluteSource, workload value, at *cluster
 	if current := deployedBind(p, workload, at.GetTarget()); current != "" && path.Clean(current) != s.Host {
 		suffix := strings.TrimSuffix(path.Join("/", strings.TrimPrefix(s.path, projectvolume.Home)), "/")
 		s.Replaces = "the host path " + current
-		isReplacedSocket := hostpath.IsDockerSocket(s.Host) && current == hostpath.EngineSocket
-		if isReplacedSocket || s.OfClient && strings.HasSuffix(current, suffix) {
+		switch {
+		case hostpath.IsDockerSocket(s.Host) && current == hostpath.EngineSocket:
+			s.IsReplacedSocket = true
+		case s.OfClient && strings.HasSuffix(current, suffix):
 			s.Moved = current
 		}
 	}

@@ -49,8 +49,10 @@ type Source struct {
 	// IsBound is true if the stack mounts Host. Replaces describes other content that it mounts at one of the targets.
 	IsBound  bool
 	Replaces string
-	// Moved is the host path that the stack mounts for the same path of another client, or for Docker's socket.
+	// Moved is the host path that the stack mounts for the same path of another client.
 	Moved string
+	// IsReplacedSocket is true if Host is Docker's socket, and the stack mounts muster's socket in its place.
+	IsReplacedSocket bool
 	// IsStored is true if the stack has a volume or an upload for the path.
 	IsStored bool
 	// Substitute is the stack's current treatment of a missing read-only path: Convert or Omit. Otherwise it is Keep.
@@ -113,7 +115,7 @@ func (q query) decide() Decision {
 		return Decision{Action: Reject, Message: q.Name + " is a socket or an interface of the kernel: remove it from x-muster.data and x-muster.upload"}
 	case q.Chosen != nil:
 		return Decision{Action: *q.Chosen}
-	case IsDockerSocket(q.Host) && (q.Moved == EngineSocket || !q.idle && eligible.isAbsent()):
+	case q.IsReplacedSocket, IsDockerSocket(q.Host) && !q.idle && eligible.isAbsent():
 		return q.replaceDockerSocket()
 	case q.IsBound:
 		return q.decideBound(eligible)
@@ -138,7 +140,7 @@ func (q query) decide() Decision {
 // lost one does not have it.
 func (q query) replaceDockerSocket() Decision {
 	engine := query{Source: &Source{Host: EngineSocket}, hosts: q.hosts}.survey(q.Mounts...)
-	if q.Moved != EngineSocket && len(engine.missing) > 0 {
+	if !q.IsReplacedSocket && len(engine.missing) > 0 {
 		return Decision{Action: Reject, Message: "no node has Docker's socket, but each serves its API in its run directory, " +
 			"by default at " + EngineSocket + ": mount that path instead, and keep the target"}
 	}

@@ -61,18 +61,18 @@ const (
 		"list a path in x-muster.data to keep them, or in x-muster.upload to confirm this"
 )
 
-// allowWrites makes the upload of a writable bind writable, if losing the writes does no harm.
-func allowWrites(p *project, bind value, ref *clusterpb.FileReference, upload layout.Upload) {
-	if upload.Listed || upload.HasTemplate {
-		ref.Mode = new(writableMode)
-	}
+// allowWrites makes the upload of a writable bind writable, if losing the writes does no harm. It returns the format of
+// the warning about the writes, or "".
+func allowWrites(ref *clusterpb.FileReference, upload layout.Upload) (warning string) {
 	switch {
 	case upload.Listed:
 	case upload.HasTemplate:
-		p.uploadWarnings[templateUploads] = append(p.uploadWarnings[templateUploads], bind)
+		warning = templateUploads
 	default:
-		p.uploadWarnings[readOnlyUploads] = append(p.uploadWarnings[readOnlyUploads], bind)
+		return readOnlyUploads
 	}
+	ref.Mode = new(writableMode)
+	return warning
 }
 
 // warnOfUploads adds each warning once, with all of its paths.
@@ -123,15 +123,16 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 			Content: upload.Tree,
 		}
 	}
+	var writeWarning string
 	if !mountPoint(v).GetReadOnly() {
-		allowWrites(p, v, ref, upload)
+		writeWarning = allowWrites(ref, upload)
 	}
-	reportUpload(p, v, upload)
+	reportUpload(p, v, upload, writeWarning)
 	return ref
 }
 
-// reportUpload reports the ways in which a copy differs from the bind mount that the file specifies.
-func reportUpload(p *project, v value, upload layout.Upload) {
+// reportUpload reports the most important way in which a copy differs from the bind mount that the file specifies.
+func reportUpload(p *project, v value, upload layout.Upload, writeWarning string) {
 	source, readOnly := p.sourceOfBind(v), get(v.Get("read_only"), flags.Bool)
 	hidden := p.layout.Hides(layout.Path(source))
 	switch {
@@ -146,6 +147,8 @@ func reportUpload(p *project, v value, upload layout.Upload) {
 	case upload.Database != "" && !readOnly:
 		v.Errorf("%s contains the database file %s, but writes to its copies on the nodes are not kept; add :ro, or list the database's directory in x-muster.data",
 			source, upload.Database)
+	case writeWarning != "":
+		p.uploadWarnings[writeWarning] = append(p.uploadWarnings[writeWarning], v)
 	}
 }
 

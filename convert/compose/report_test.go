@@ -59,6 +59,13 @@ func TestDockerSocketIsReplacedForGood(t *testing.T) {
 	bindTrial{mounts: mounts, nodes: "/muster/docker.sock", lists: "host: [/var/run/docker.sock]", want: "host /var/run/docker.sock"}.run(t, state)
 }
 
+func TestUploadGetsOneWarning(t *testing.T) {
+	const mounts = "./conf:/etc/app"
+	state := newState()
+	bindTrial{mounts: mounts, files: "src/app/conf/app.conf", want: "copy /etc/app, the nodes get a read-only copy of ./conf; .*"}.run(t, state)
+	bindTrial{mounts: mounts, want: "copy /etc/app, ./conf is missing or empty on this computer, so the stack keeps its deployed copy"}.run(t, state)
+}
+
 func TestDevicesAreLookedUp(t *testing.T) {
 	const device = "devices: [/dev/x], "
 	for _, b := range []bindTrial{

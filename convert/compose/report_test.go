@@ -59,6 +59,19 @@ func TestDockerSocketIsReplacedForGood(t *testing.T) {
 	bindTrial{mounts: mounts, nodes: "/muster/docker.sock", lists: "host: [/var/run/docker.sock]", want: "host /var/run/docker.sock"}.run(t, state)
 }
 
+func TestDockerSocketIsNotReplacedWithoutReports(t *testing.T) {
+	for _, b := range []bindTrial{
+		{nodes: "old", want: "host /var/run/docker.sock"},
+		{nodes: "down", want: "host /var/run/docker.sock"},
+		{denied: true, want: "host /var/run/docker.sock"},
+		{nodes: "/muster/docker.sock|old", want: "host /var/run/docker.sock, .* node n2 did not report its paths.*"},
+		{nodes: "/muster/docker.sock|down", want: "error .* node n2 may have it: .*"},
+	} {
+		b.mounts = "/var/run/docker.sock:/a"
+		b.run(t, newState())
+	}
+}
+
 func TestUploadGetsOneWarning(t *testing.T) {
 	const mounts = "./conf:/etc/app"
 	state := newState()

@@ -138,6 +138,9 @@ func (q query) decide() Decision {
 
 // replaceDockerSocket mounts muster's socket. The daemon option docker-socket would work too, but a server that replaces a
 // lost one does not have it.
+//
+// A first replacement always has evidence: each eligible node has reported that Docker's socket is missing, and the same
+// report covers muster's socket. Later deploys need no report, so that a node that is down does not change the service.
 func (q query) replaceDockerSocket() Decision {
 	engine := query{Source: &Source{Host: EngineSocket}, hosts: q.hosts}.survey(q.Mounts...)
 	if !q.IsReplacedSocket && len(engine.missing) > 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/muster/muster/convert/compose/internal/layout"
 	"github.com/muster/muster/convert/compose/model"
 	"github.com/muster/muster/convert/flags"
+	"github.com/muster/muster/internal/host/enginesocket"
 	"github.com/muster/muster/internal/volume/hostdata"
 	projectvolume "github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -83,8 +84,8 @@ func queryHosts(p *project) projectvolume.Hosts {
 		if s.Chosen == nil && path.IsAbs(s.Host) {
 			queried = append(queried, s.Host)
 		}
-		if s.Chosen == nil && hostpath.IsDockerSocket(s.Host) {
-			queried = append(queried, hostpath.EngineSocket)
+		if s.Chosen == nil && enginesocket.IsDockerPath(s.Host) {
+			queried = append(queried, enginesocket.Default)
 		}
 	}
 	for _, workload := range p.Workloads() {
@@ -198,7 +199,7 @@ func addDeployedState(p *project, s *absoluteSource, workload value, at *cluster
 		suffix := strings.TrimSuffix(path.Join("/", strings.TrimPrefix(s.path, projectvolume.Home)), "/")
 		s.Replaces = "the host path " + current
 		switch {
-		case hostpath.IsDockerSocket(s.Host) && current == hostpath.EngineSocket:
+		case enginesocket.IsDockerPath(s.Host) && current == enginesocket.Default:
 			s.IsReplacedSocket = true
 		case s.OfClient && strings.HasSuffix(current, suffix):
 			s.Moved = current

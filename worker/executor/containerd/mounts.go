@@ -17,6 +17,7 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"github.com/muster/muster/internal/host/enginesocket"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	imageref "github.com/muster/muster/proto/image"
@@ -143,9 +144,9 @@ func withMissingSources(err error, later []*clusterpb.Mount) error {
 // checkMissingSource returns the error for a bind source that does not exist, or nil if it may be created.
 func checkMissingSource(source string, create bool) error {
 	switch {
-	case source == "/var/run/docker.sock" || source == "/run/docker.sock": // a directory in its place would not help
-		return fmt.Errorf("bind source path does not exist: %s; the node serves Docker's API at /run/muster/docker.sock: "+
-			"mount that path instead", source)
+	case enginesocket.IsDockerPath(source): // a directory in its place would not help
+		return fmt.Errorf("bind source path does not exist: %s; the node serves Docker's API at %s: mount that path instead",
+			source, enginesocket.Default)
 	case !create:
 		return fmt.Errorf("bind source path does not exist: %s; mount a volume instead, which gets backups, or create it on the node, "+
 			"or set bind.create_host_path in a compose file or bind-create-src in a mount", source)

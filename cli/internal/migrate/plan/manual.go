@@ -7,13 +7,15 @@ import (
 	"strings"
 
 	"github.com/moby/moby/api/types/swarm"
+
+	"github.com/muster/muster/internal/host/enginesocket"
 )
 
 func (p planner) binds() (steps []Step) {
 	for _, source := range p.used(Bind) {
 		s, advice := Step{Object: Object{Bind, source}}, "provide the path on muster's node"
 		if path.Base(source) == "docker.sock" {
-			advice = "mount /run/muster/docker.sock instead"
+			advice = "mount " + enginesocket.Default + " instead"
 		}
 		steps = append(steps, s.with(Manual, "used by %s: %s", p.usersOf(s.Object), advice))
 	}

@@ -19,9 +19,6 @@ const (
 	programDirs = "/bin /sbin /usr/bin /usr/sbin /usr/local/bin /usr/local/sbin"
 )
 
-// EngineSocket is where a node with the default run directory serves Docker's API.
-const EngineSocket = "/run/muster/docker.sock"
-
 func bindOf(host string) *clusterpb.Mount {
 	return &clusterpb.Mount{Source: &clusterpb.Mount_Bind{Bind: &clusterpb.BindMount{Source: host}}}
 }
@@ -33,11 +30,6 @@ func isDataDir(host string) bool { return hostdata.IsFixedDir(bindOf(host)) }
 func isInterface(host string) bool {
 	c := &clusterpb.ContainerSpec{Mounts: []*clusterpb.Mount{bindOf(host)}}
 	return len(spec.WritableBinds(&clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{c}})) == 0
-}
-
-// IsDockerSocket reports whether a path is the usual one of Docker's API.
-func IsDockerSocket(host string) bool {
-	return host == "/var/run/docker.sock" || host == "/run/docker.sock"
 }
 
 func isProgram(host string) bool { return slices.Contains(strings.Fields(programDirs), path.Dir(host)) }

@@ -43,14 +43,13 @@ func (m *Model) explain(err error) {
 			f.line = cmp.Or(problem.Line, f.line)
 		}
 	} else if found := match(`(?:^| )((?:services|jobs|networks|volumes|secrets|configs|version|name)\b[^\s:]*)`); found != nil {
-		v := m.Root()
-		for key := range strings.SplitSeq(found[1], ".") {
-			v = v.child(key, nil)
-		}
-		f.position = m.sources.locate(v)
+		f.position = m.sources.locate(m.placeholder(found[1]))
 	}
 	m.sources.eachScalar(func(path string, n node) {
 		value := m.sources.text(n)
+		if n.Tag == "!!null" { // also written as null or ~
+			value = ""
+		}
 		if f.line == 0 && isReference(path) && mentions(f.text, value) {
 			f.position = n.position()
 		}
@@ -61,8 +60,35 @@ func (m *Model) explain(err error) {
 		}
 	})
 	f.text = reword(f.text)
+	f = m.explainEmptyKey(f)
 	m.fallback = []finding{f}
 	m.reportInvisibleCharacters(f)
+}
+
+// placeholder returns an unset value with a dotted key path, for a search in the source files.
+func (m *Model) placeholder(path string) Value {
+	v := m.Root()
+	for key := range strings.SplitSeq(path, ".") {
+		v = v.child(key, nil)
+	}
+	return v
+}
+
+// explainEmptyKey adds a remedy to the schema's error about a key without a value, as when all of its entries are
+// comments. Docker Compose and "docker stack deploy" reject such a key too.
+func (m *Model) explainEmptyKey(f finding) finding {
+	found := regexp.MustCompile(`^(\S+) must be an? (\w+)`).FindStringSubmatch(f.text)
+	if found == nil {
+		return f
+	}
+	path, kind := found[1], found[2]
+	written := m.sources.find(m.placeholder(path))
+	i := slices.IndexFunc(written, func(n node) bool { return n.Tag == "!!null" })
+	if i < 0 {
+		return f
+	}
+	value := cmp.Or(map[string]string{"mapping": "{}", "list": "[]"}[kind], "a value")
+	return finding{written[i].position(), fmt.Sprintf("%s: is empty: remove the key, or write %s after it", path, value)}
 }
 
 // reword rephrases compose-go's messages for common mistakes in YAML terms instead of Go terms.

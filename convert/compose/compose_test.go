@@ -97,6 +97,7 @@ func TestWithKeys(t *testing.T) {
 		"set --metric or --metric-server":              "set x-muster.autoscale.metric.query or x-muster.autoscale.metric.server",
 		`query "a --max \" --min": use --max`:          `query "a --max \" --min": use x-muster.autoscale.max`,
 		"service a--max: use --on-drift keep":          "service a--max: use --on-drift keep",
+		"remove it from --cap-add, or":                 "remove it from cap_add, or",
 		"keep it with --keep-image-volumes or a mount": "keep it with a named volume or a mount",
 	} {
 		if got := compose.WithKeys(message); got != want {

@@ -35,6 +35,7 @@ var keyOfField = map[warning.Field]string{
 var errorKeys = map[string]string{
 	"--limit-memory": "deploy.resources.limits.memory", "--reserve-memory": "deploy.resources.reservations.memory",
 	"--reserve-cpu":           "deploy.resources.reservations.cpus",
+	"--cap-add":               "cap_add",
 	"--replicas-max-per-node": "deploy.placement.max_replicas_per_node",
 	"--time-zone":             "timezone or x-muster.job.time_zone",
 	"--subnet":                "ipam.config.subnet", "--ip-range": "ipam.config.ip_range",

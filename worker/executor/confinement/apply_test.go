@@ -60,8 +60,10 @@ func TestHostFeatures(t *testing.T) {
 		"unsupported seccomp profile": {
 			Machine{}, func(s *clusterpb.TaskSpec) { pod.Main(s).Seccomp = `{"defaultAction":"SCMP_ACT_ALLOW"}` }, swap, "this node's kernel does not support seccomp",
 		},
-		"unavailable capability": {
-			Machine{Caps: []string{"CAP_CHOWN"}}, func(s *clusterpb.TaskSpec) { pod.Main(s).CapAdd = []string{"CAP_BPF"} }, swap, "CAP_BPF, which is not available on this node",
+		"unavailable capabilities": {
+			Machine{Caps: []string{"CAP_CHOWN"}},
+			func(s *clusterpb.TaskSpec) { pod.Main(s).CapAdd = []string{"CAP_SYS_TIME", "CAP_CHOWN", "CAP_BPF"} },
+			swap, "requests CAP_BPF, CAP_SYS_TIME, which this node cannot grant: remove each such capability from --cap-add",
 		},
 		"all available capabilities": {
 			Machine{Caps: []string{"CAP_CHOWN"}},

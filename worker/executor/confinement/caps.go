@@ -2,6 +2,7 @@ package confinement
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
@@ -21,10 +22,10 @@ func mergeCaps(known, add, drop []string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range add {
-		if name != spec.AllCapabilities && !slices.Contains(known, name) {
-			return nil, errtext.Invalidf("the container requests %s, which is not available on this node", name)
-		}
+	isAvailable := func(name string) bool { return name == spec.AllCapabilities || slices.Contains(known, name) }
+	if missing := slices.DeleteFunc(slices.Clone(add), isAvailable); len(missing) > 0 {
+		return nil, errtext.Invalidf("the container requests %s, which this node cannot grant: remove each such capability from --cap-add, "+
+			"or, if the node runs in a container such as LXC, allow it there", strings.Join(dedupe(missing), ", "))
 	}
 	var have []string
 	switch {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/muster/muster/ingress/internal/desired"
+	"github.com/muster/muster/ingress/internal/probe"
 	"github.com/muster/muster/ingress/internal/reserved"
 	"github.com/muster/muster/ingress/namespace"
 	"github.com/muster/muster/ingress/ruleset"
@@ -112,6 +113,36 @@ func TestTrafficOfTheProxy(t *testing.T) {
 	}
 }
 
+// NAT changes the source port of a probe if another flow has the same addresses and ports.
+func TestTranslatedProbeIsNoClient(t *testing.T) {
+	l := newLab(t, 1, false)
+	l.apply()
+	a, peer := l.task(0, "a", "front"), l.task(0, "peer", "front")
+	l.apply()
+	addrs := in(a, "front")
+	used := func() (ports []netip.AddrPort) {
+		t.Helper()
+		if err := namespace.In(l.nodes[0].netns, func() (err error) {
+			ports, err = traffic.NewMeter(TaskLinkPrefix).UsedPorts(t.Context(), addrs)
+			return err
+		}); err != nil {
+			t.Fatal(err)
+		}
+		return ports
+	}
+	used()
+	l.in(l.netnsOf(peer), "nft", fmt.Sprintf("table ip host { chain c { type nat hook postrouting priority 100; tcp sport %d masquerade to :4000; }; }", reserved.ProbePort))
+	l.in(l.netnsOf(a), "nft", "table ip host { chain c { type filter hook input priority 0; tcp sport 4000 counter; }; }")
+
+	new(probe.Endpoints).Check(t.Context(), l.netnsOf(peer), []probe.Endpoint{{Name: "a", Addr: addrs[0], Ports: []uint16{5006}}})
+	if rules := l.in(l.netnsOf(a), "nft", "list", "table", "ip", "host"); !strings.Contains(rules, "packets 1 ") {
+		t.Fatalf("the task did not receive the translated probe:\n%s", rules)
+	}
+	if ports := used(); len(ports) > 0 {
+		t.Errorf("the used ports are %v, want none", ports)
+	}
+}
+
 // TestUsedPorts checks that a port counts as used during a connection and after it, and also if nothing listens there.
 // A probe does not count.
 func TestUsedPorts(t *testing.T) {
@@ -141,8 +172,8 @@ func TestUsedPorts(t *testing.T) {
 			t.Fatal("the task listens on port 5005")
 		}
 		if err := namespace.In(l.netnsOf(peer), func() error {
-			probe := net.Dialer{LocalAddr: &net.TCPAddr{Port: reserved.ProbePort}, Timeout: time.Second}
-			if _, err := probe.DialContext(t.Context(), "tcp", netip.AddrPortFrom(addr, 5006).String()); !errors.Is(err, unix.ECONNREFUSED) {
+			prober := net.Dialer{LocalAddr: &net.TCPAddr{Port: reserved.ProbePort}, Timeout: time.Second}
+			if _, err := prober.DialContext(t.Context(), "tcp", netip.AddrPortFrom(addr, 5006).String()); !errors.Is(err, unix.ECONNREFUSED) {
 				return fmt.Errorf("the probe was not refused: %w", err)
 			}
 			return nil

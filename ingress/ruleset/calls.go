@@ -36,10 +36,7 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 	note := func(purpose string, which []expr.Any) Rule {
 		return rule(fam, purpose, ctAny(expr.CtKeySTATE, ctNew), oif(tasks), which, []expr.Any{
 			f.addr(true, 0), &expr.Dynset{SrcRegKey: reg(0), SetName: calledSet, Operation: unix.NFT_DYNSET_OP_UPDATE},
-		}, l4proto(unix.IPPROTO_TCP), []expr.Any{
-			// The nodes' probes of published ports are not clients.
-			&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Len: 2},
-			match(expr.CmpOpNeq, binary.BigEndian.AppendUint16(nil, reserved.ProbePort)),
+		}, clientSYN(), []expr.Any{
 			f.addr(true, 0), destinationPort(f.portReg),
 			&expr.Dynset{SrcRegKey: reg(0), SetName: calledPortsSet, Operation: unix.NFT_DYNSET_OP_UPDATE},
 		})
@@ -69,6 +66,19 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 			},
 		}},
 	}
+}
+
+// clientSYN matches a connection attempt that is not a node's probe. A probe has the source port reserved.ProbePort and no
+// TCP options. It may lose either mark on the way: NAT changes ports, and iptables' TCPMSS adds an option. A client
+// sends at least the MSS option.
+func clientSYN() []expr.Any {
+	const syn, ack = 1 << 1, 1 << 4
+	const headerLengthAt, withOptions = 12, 6 << 4
+	return append(tcpFlags(syn|ack, syn),
+		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Len: 2},
+		match(expr.CmpOpNeq, binary.BigEndian.AppendUint16(nil, reserved.ProbePort)),
+		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Offset: headerLengthAt, Len: 1},
+		match(expr.CmpOpGte, []byte{withOptions}))
 }
 
 // LastCalls reads the table of NewCalls and returns the time since the last new flow to each address. It covers only

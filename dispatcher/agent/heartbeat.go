@@ -6,6 +6,7 @@ import (
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/internal/wait"
 	dispatchpb "github.com/muster/muster/proto/dispatch/v1"
 )
 
@@ -41,7 +42,16 @@ func (p *heartbeater) send() error {
 	p.missed++
 	p.outstanding++
 	p.out.put(heartbeat())
+	p.align()
 	return nil
+}
+
+// align moves the next heartbeat to a moment at which the daemon and the leader wake up anyway. Large clusters have
+// longer periods, and their heartbeats stay spread out.
+func (p *heartbeater) align() {
+	if p.period == time.Second {
+		p.beat.Reset(p.period - wait.Tick + wait.UntilTick(wait.Tick))
+	}
 }
 
 // recordMessage records that a message was received, and reports whether it was only a heartbeat.

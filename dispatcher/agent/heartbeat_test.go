@@ -22,3 +22,26 @@ func TestSuspendedWorkerKeepsItsSession(t *testing.T) {
 		}
 	})
 }
+
+func TestHeartbeatsOfSmallClustersShareWakeUps(t *testing.T) {
+	const start = 100 * time.Millisecond // after a whole second
+	for period, want := range map[time.Duration][]time.Duration{
+		time.Second:     {start + time.Second, 2 * time.Second, 3 * time.Second},
+		2 * time.Second: {start + 2*time.Second, start + 4*time.Second, start + 6*time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			origin := time.Now()
+			time.Sleep(start)
+			p := newHeartbeater(new(sender), period)
+			defer p.beat.Stop()
+			for _, due := range want {
+				if at := (<-p.beat.C).Sub(origin); at != due {
+					t.Errorf("with a period of %v, a heartbeat was due at %v, want %v", period, at, due)
+				}
+				if err := p.send(); err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}

@@ -21,6 +21,9 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
+// Tick is the period of the daemon's most frequent timers.
+const Tick = 250 * time.Millisecond
+
 // UntilTick returns the time until the wall clock next reaches a multiple of period. Loops that sleep for it share
 // their wake-ups. Waking an idle process costs more than most periodic checks.
 func UntilTick(period time.Duration) time.Duration {

@@ -31,7 +31,7 @@ const leaveTimeout = 2 * time.Second
 
 // gossipInterval is how often pending news is sent. memberlist's ticker also runs without news, so it shares the period
 // and the phase of the daemon's other frequent timers.
-const gossipInterval = 250 * time.Millisecond
+const gossipInterval = wait.Tick
 
 // Config configures gossip.
 type Config struct {
@@ -154,7 +154,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 		g.contactSeeds(ctx, list)
 		again := g.cfg.Rejoin
 		if g.view.isOnlyMember() {
-			again = min(again, time.Second)
+			again = min(again, wait.UntilTick(time.Second))
 		}
 		if !wait.Sleep(ctx, again) {
 			return

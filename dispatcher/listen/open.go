@@ -46,20 +46,13 @@ func (o *openConns) add(conn *trackedConn, state tls.ConnectionState) {
 // callback named verify, and closes the connection within two periods if the callback returns an error. Calls in
 // progress therefore end when the peer loses the right to connect.
 func (l *Listener) Watch(ctx context.Context, verify func(tls.ConnectionState) error) error {
-	wait.Sleep(ctx, wait.UntilTick(watchPeriod))
-	tick := time.NewTicker(watchPeriod)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
+	for wait.Sleep(ctx, wait.UntilTick(watchPeriod)) {
 		for conn, err := range l.open.expelled(verify) {
 			l.log.InfoContext(ctx, "connection ended", "addr", conn.RemoteAddr(), "err", err)
 			_ = conn.Close()
 		}
 	}
+	return nil
 }
 
 // expelled returns the connections that failed two consecutive checks, with their errors.

@@ -60,8 +60,8 @@ func (c *Child) awaitDamage(ctx context.Context) {
 // string "served".
 func (c *Child) markerFile() string { return filepath.Join(c.cfg.RunDir, c.cfg.Name+".started") }
 
-// served is the content of the marker file once all sockets have existed. If the marker has this content, a missing
-// socket was removed. Otherwise the child may still be starting, and may not have created the socket yet.
+// served is the content of the marker file once all sockets have existed. A missing socket was then removed. While the
+// marker is empty, the child may still be starting, and may not have created the socket yet.
 const served = "served"
 
 // reachable reports whether the child's run directory is intact. An unreadable directory counts as
@@ -70,14 +70,15 @@ func (c *Child) reachable() bool {
 	if c.cfg.RunDir == "" {
 		return true
 	}
-	noted, err := os.ReadFile(c.markerFile())
+	marker, err := os.Stat(c.markerFile())
 	if err != nil {
 		return !errors.Is(err, fs.ErrNotExist)
 	}
+	hasServed := marker.Size() > 0
 	if slices.ContainsFunc(c.cfg.Sockets, missing) {
-		return string(noted) != served
+		return !hasServed
 	}
-	if string(noted) != served {
+	if !hasServed {
 		_ = c.writeMarker(served) // retried on the next check
 	}
 	return true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/client"
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/volume/project"
 	"github.com/muster/muster/proto/call"
 	controlpb "github.com/muster/muster/proto/control/v1"
@@ -43,6 +44,11 @@ func readDeployed(ctx context.Context, env *command.Env, name string, d *project
 		return err
 	}
 	d.Inputs, d.Objects = stack.Present(r.GetStack().GetStack()).GetInputs(), r.GetObjects()
+	cluster, err := controlpb.NewClusterServiceClient(conn).GetCluster(ctx, &controlpb.GetClusterRequest{})
+	if err != nil {
+		return err
+	}
+	d.ReadOnlyUploads = !feature.WritableUploads.In(cluster.GetCluster())
 	views, err := client.ListVolumes(ctx, controlpb.NewVolumeServiceClient(conn))
 	for _, view := range views {
 		v := view.GetVolume()

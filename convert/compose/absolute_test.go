@@ -97,7 +97,11 @@ func describeBinds(s *compose.Stack, volumes []project.Volume) string {
 		}
 	}
 	for _, f := range c.GetFiles() {
-		got = append(got, "copy "+f.GetTarget())
+		if f.GetWritable() {
+			got = append(got, "writable copy "+f.GetTarget())
+		} else {
+			got = append(got, "copy "+f.GetTarget())
+		}
 	}
 	if slices.ContainsFunc(volumes, func(v project.Volume) bool { return v.Content != project.Nothing }) {
 		got = append(got, "import")

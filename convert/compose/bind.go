@@ -49,29 +49,28 @@ func (p *project) sourceOfBind(bind value) string {
 	return s.Name
 }
 
-// writableMode makes a node give each container its own writable copy of a config tree. Some programs, such as MySQL,
-// ignore a configuration file that all users can write to.
-const writableMode uint32 = 0o644
-
 // The warnings about uploads that a file mounts writable. Each takes a list of paths.
 const (
 	readOnlyUploads = "the nodes get a read-only copy of %s; add :ro, or, to allow writes to a path, " +
 		"list it in x-muster.data to keep them, or in x-muster.upload to discard them"
 	templateUploads = "each container gets its own copy of %s, and loses its writes when it restarts; " +
 		"list a path in x-muster.data to keep them, or in x-muster.upload to confirm this"
+	earlyUploads = `the nodes get a read-only copy of %s; add :ro, or, for a writable copy, upgrade all nodes, ` +
+		`run "muster swarm upgrade --finalize", and deploy again`
 )
 
 // allowWrites makes the upload of a writable bind writable, if losing the writes does no harm. It returns the format of
 // the warning about the writes, or "".
-func allowWrites(ref *clusterpb.FileReference, upload layout.Upload) (warning string) {
+func allowWrites(p *project, ref *clusterpb.FileReference, upload layout.Upload) (warning string) {
 	switch {
-	case upload.Listed:
-	case upload.HasTemplate:
-		warning = templateUploads
-	default:
+	case !upload.Listed && !upload.HasTemplate:
 		return readOnlyUploads
+	case p.deploy.Deployed(p.name).ReadOnlyUploads:
+		return earlyUploads
+	case !upload.Listed:
+		warning = templateUploads
 	}
-	ref.Mode = new(writableMode)
+	ref.Writable = true
 	return warning
 }
 
@@ -125,7 +124,7 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 	}
 	var writeWarning string
 	if !mountPoint(v).GetReadOnly() {
-		writeWarning = allowWrites(ref, upload)
+		writeWarning = allowWrites(p, ref, upload)
 	}
 	reportUpload(p, v, upload, writeWarning)
 	return ref

@@ -107,11 +107,12 @@ func (e *exporter) references(c *clusterpb.ContainerSpec, kind clusterpb.FileKin
 	for _, ref := range c.GetFiles() {
 		if ref.GetKind() == kind {
 			refs = append(refs, mapping{
-				"source": e.refer(sectionOf(kind), ref.GetName()),
-				"target": cmp.Or(ref.GetTarget(), ref.GetName()),
-				"uid":    valueIf(ref.GetUid() != 0, fmt.Sprint(ref.GetUid())),
-				"gid":    valueIf(ref.GetGid() != 0, fmt.Sprint(ref.GetGid())),
-				"mode":   valueIf(ref.Mode != nil, fmt.Sprintf("%#o", ref.GetMode())),
+				"source":  e.refer(sectionOf(kind), ref.GetName()),
+				"target":  cmp.Or(ref.GetTarget(), ref.GetName()),
+				"uid":     valueIf(ref.GetUid() != 0, fmt.Sprint(ref.GetUid())),
+				"gid":     valueIf(ref.GetGid() != 0, fmt.Sprint(ref.GetGid())),
+				"mode":    valueIf(ref.Mode != nil, fmt.Sprintf("%#o", ref.GetMode())),
+				extension: mapping{"writable": ref.GetWritable()},
 			})
 		}
 	}

@@ -134,6 +134,11 @@ func addFiles(p *project, c *clusterpb.ContainerSpec, container value, kind clus
 		if kind == file.Secret {
 			ref.Target = strings.TrimPrefix(ref.GetTarget(), "/run/secrets/")
 		}
+		ref.Writable = get(v.Get(extension, "writable"), flags.Bool)
+		// The spec cannot distinguish an explicit 0 from no owner.
+		if hasOwner := v.Has("uid") || v.Has("gid"); ref.GetWritable() && hasOwner {
+			v.Errorf("a writable config belongs to the container's user: remove uid and gid")
+		}
 		setOptional(&ref.Mode, v.Get("mode"), modeKind(v.Get("mode")))
 		c.Files = append(c.Files, ref)
 	}

@@ -3,6 +3,7 @@ package compose_test
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/muster/muster/convert/compose"
@@ -77,6 +78,25 @@ func TestUploadGetsOneWarning(t *testing.T) {
 	state := newState()
 	bindTrial{mounts: mounts, files: "src/app/conf/app.conf", want: "copy /etc/app, the nodes get a read-only copy of ./conf; .*"}.run(t, state)
 	bindTrial{mounts: mounts, want: "copy /etc/app, ./conf is missing or empty on this computer, so the stack keeps its deployed copy"}.run(t, state)
+}
+
+// A cluster with an older state format would reject the deploy of a writable copy.
+func TestUploadIsReadOnlyUntilTheUpgradeIsFinalized(t *testing.T) {
+	b := bindTrial{mounts: "./conf:/etc/app", files: "src/app/conf/app.template", want: "copy /etc/app, the nodes get a read-only copy .* --finalize.*"}
+	state := newState()
+	state.ReadOnlyUploads = true
+	b.run(t, state)
+	state.ReadOnlyUploads = false
+	b.want = "writable copy /etc/app, each container gets its own copy .*"
+	b.run(t, state)
+}
+
+func TestWritableConfigHasNoOwner(t *testing.T) {
+	const text = `{services: {a: {image: a, configs: [{source: c, uid: "0", x-muster: {writable: true}}]}}, configs: {c: {external: true}}}`
+	_, err := compose.Load(t.Context(), fromText(t.TempDir(), text))
+	if !strings.Contains(fmt.Sprint(err), "remove uid and gid") {
+		t.Errorf("got %v", err)
+	}
 }
 
 func TestDevicesAreLookedUp(t *testing.T) {

@@ -130,6 +130,9 @@ func validateFiles(list []*clusterpb.FileReference) error {
 			return err
 		}
 		name, at := file.Name(ref), file.Path(ref)
+		if err := validateWritable(ref); err != nil {
+			return err
+		}
 		if ref.GetEnv() {
 			if ref.GetTarget() != "" || ref.Mode != nil || max(ref.GetUid(), ref.GetGid()) > 0 {
 				return invalid("%s is read as environment variables: it has no target, owner or mode", name)
@@ -153,6 +156,17 @@ func validateFiles(list []*clusterpb.FileReference) error {
 				return invalid("%s and %s: %s and %s overlap: neither may be at or inside the other", file.Name(other), name, otherPath, at)
 			}
 		}
+	}
+	return nil
+}
+
+func validateWritable(ref *clusterpb.FileReference) error {
+	switch {
+	case !ref.GetWritable():
+	case ref.GetKind() != file.Config || ref.GetEnv():
+		return invalid("%s cannot be writable: only a mounted config tree can", file.Name(ref))
+	case max(ref.GetUid(), ref.GetGid()) > 0:
+		return invalid("%s is writable, so it belongs to the container's user: remove its uid and gid", file.Name(ref))
 	}
 	return nil
 }

@@ -32,6 +32,8 @@ func TestValidateFileReferences(t *testing.T) {
 		"target contains an earlier one":       {[]*clusterpb.FileReference{ref("a", "/x/y"), ref("b", "/x")}, ""},
 		"environment files":                    {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Env: true}, ref("a", "")}, ""},
 		"environment file with a target":       {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Env: true, Target: "/x"}}, "it has no target"},
+		"writable secret":                      {[]*clusterpb.FileReference{{Kind: file.Secret, Name: "a", Writable: true}}, "secret a cannot be writable"},
+		"writable config with an owner":        {[]*clusterpb.FileReference{{Kind: file.Config, Name: "a", Writable: true, Gid: 1}}, "remove its uid and gid"},
 		"path traversal":                       {[]*clusterpb.FileReference{ref("a", "../../etc/shadow")}, `target "../../etc/shadow": use the path of a file`},
 		"target is a directory":                {[]*clusterpb.FileReference{ref("a", "/etc/")}, `target "/etc/"`},
 		"target is the root":                   {[]*clusterpb.FileReference{{Kind: file.Config, Name: "a", Target: "."}}, `config a: target "."`},

@@ -1,7 +1,6 @@
 package files
 
 import (
-	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -17,25 +16,28 @@ import (
 	"github.com/muster/muster/proto/pod"
 )
 
-// isWritable reports whether a container's nth file is a config tree whose mode lets the owner write. Secrets and
-// templates must stay in memory, and Kubernetes mounts every projection read-only.
+// ownerWrite is the only write permission that a copy gains. Some programs, such as MySQL, ignore a configuration file
+// that all users can write to.
+const ownerWrite fs.FileMode = 0o200
+
+// isWritable reports whether a container's nth file is a writable copy of a config tree. Secrets and templates must
+// stay in memory.
 func isWritable(t *clusterpb.Task, n int) bool {
 	ref, r := pod.Main(t.GetSpec()).GetFiles()[n], resolvedAt(t, n)
 	isPlainTree := ref.GetKind() == file.Config && r.GetTree() && !r.GetTemplate()
-	isProjection := r.GetLive() != nil || pod.IsKubernetes(t.GetSpec())
-	return isPlainTree && !isProjection && file.Mode(ref)&0o200 != 0
+	return ref.GetWritable() && isPlainTree && r.GetLive() == nil
 }
 
 // MakeWritable unpacks a container's writable config trees into dir, and returns their bind mounts. The files belong
-// to user, unless the spec names an owner. It discards the writes of an earlier container, which must not exist any
-// more. Fetch must have been called. dir belongs on a disk, because a container could fill the tmpfs of all secrets.
+// to user. It discards the writes of an earlier container, which must not exist any more. Fetch must have been called.
+// dir belongs on a disk, because a container could fill the tmpfs of all secrets.
 func (s *Store) MakeWritable(t *clusterpb.Task, dir string, user specs.User) (mounts []specs.Mount, err error) {
 	for n, ref := range pod.Main(t.GetSpec()).GetFiles() {
 		if !isWritable(t, n) {
 			continue
 		}
 		at := filepath.Join(dir, strconv.Itoa(n))
-		access := configtree.Access{UID: int(cmp.Or(ref.GetUid(), user.UID)), GID: int(cmp.Or(ref.GetGid(), user.GID)), Mode: fs.FileMode(file.Mode(ref))}
+		access := configtree.Access{UID: int(user.UID), GID: int(user.GID), Mode: fs.FileMode(file.Mode(ref)) | ownerWrite}
 		if err := replaceCopy(s.link(t.GetId(), n), at, access); err != nil {
 			return nil, fmt.Errorf("copy %s: %w", file.Name(ref), err)
 		}

@@ -46,6 +46,7 @@ func containers() []Row {
 		works("environment env_file.[].{path,required,format}", "a variable without a value is read from the client's environment, or omitted if unset there"),
 		works("labels label_file", "container labels; deploy.labels sets service labels"),
 		works("{secrets,configs}.[].{source,target,uid,gid,mode}", ""),
+		works("configs.[].x-muster.writable", "true gives each container a [writable copy](#uploads) of a tree"),
 		works("cap_add cap_drop privileged security_opt ulimits.*.{soft,hard} oom_score_adj", "same as the service flags"),
 		works("devices.[].{source,target,permissions} device_cgroup_rules", "paths or CDI device names"),
 		works("gpus.[].{count,device_ids,driver,capabilities}", "same as the service flags"),

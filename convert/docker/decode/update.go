@@ -9,6 +9,7 @@ import (
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/rollout"
@@ -112,6 +113,7 @@ func mergeSpec(old, read, sent *clusterpb.ServiceSpec) *clusterpb.ServiceSpec {
 	main := pod.Main(out.GetTask())
 	merge(main.ProtoReflect(), pod.Main(read.GetTask()).ProtoReflect(), pod.Main(sent.GetTask()).ProtoReflect())
 	keepMounts(main, pod.Main(read.GetTask()), pod.Main(old.GetTask()))
+	keepWritableCopies(main.GetFiles(), pod.Main(old.GetTask()).GetFiles())
 	read.Task.Containers, sent.Task.Containers = nil, nil
 	merge(out.ProtoReflect(), read.ProtoReflect(), sent.ProtoReflect())
 
@@ -182,6 +184,19 @@ func keepMounts(next, read, old *clusterpb.ContainerSpec) {
 			next.Mounts = append(next.Mounts, m)
 		case v != nil && v.GetVolume().GetName() == m.GetVolume().GetVolume().GetName() && v.GetSubpath() == was.GetVolume().GetSubpath():
 			v.Subpath = m.GetVolume().GetSubpath()
+		}
+	}
+}
+
+// keepWritableCopies keeps a config writable if the client has changed neither its target nor its owner.
+func keepWritableCopies(next, old []*clusterpb.FileReference) {
+	for _, ref := range next {
+		isSame := func(o *clusterpb.FileReference) bool {
+			return o.GetKind() == ref.GetKind() && o.GetName() == ref.GetName() && file.Path(o) == file.Path(ref)
+		}
+		hasOwner := max(ref.GetUid(), ref.GetGid()) > 0
+		if i := slices.IndexFunc(old, isSame); i >= 0 && !hasOwner {
+			ref.Writable = old[i].GetWritable()
 		}
 	}
 }

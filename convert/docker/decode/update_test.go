@@ -16,6 +16,7 @@ import (
 	"github.com/muster/muster/convert/docker/dockertest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
 )
@@ -204,6 +205,19 @@ func TestUpdateKeepsSubpathsWhenAnOldClientChangesMounts(t *testing.T) {
 		if got.GetVolume().GetSubpath() != want || !got.GetReadOnly() {
 			t.Errorf("API 1.%d: %v, want it read-only with subpath %q", minor, got, want)
 		}
+	}
+}
+
+func TestUpdateKeepsAWritableCopyWhenAClientChangesSecrets(t *testing.T) {
+	old := serviceWithExtensions()
+	pod.Main(old.GetSpec().GetTask()).Files = []*clusterpb.FileReference{
+		{Kind: file.Config, Name: "conf", Writable: true}, {Kind: file.Config, Name: "conf", Target: "/ro"}, {Kind: file.Secret, Name: "key"},
+	}
+	s := read(t, old, false)
+	s.TaskTemplate.ContainerSpec.Secrets = nil
+	got := pod.Main(update(t, old, s, latest).GetSpec().GetTask()).GetFiles()
+	if len(got) != 2 || !got[0].GetWritable() || got[1].GetWritable() {
+		t.Errorf("got %v, want a writable and a read-only config", got)
 	}
 }
 

@@ -127,6 +127,8 @@ const (
 	Removals = Gate(format.Seventh) // removed secrets and configs that are still needed, and the labels of removed services
 
 	Timeline = Gate(format.Seventh) // the events of findings and leaders, and the milestones in snapshots
+
+	WritableUploads = Gate(format.Seventh) // until then, a deploy mounts every upload read-only
 )
 
 // In reports whether a cluster has the feature. The argument is the cluster, or a message that repeats its format.

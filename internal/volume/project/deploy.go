@@ -28,6 +28,8 @@ type Deployed struct {
 	Objects *clusterpb.ObjectSet
 	// Volumes has the cluster's volumes by name, because volumes outlive their stack.
 	Volumes map[string]StoredVolume
+	// ReadOnlyUploads is true if the cluster's state format has no writable copies of config trees.
+	ReadOnlyUploads bool
 }
 
 // Hosts has the nodes' reports on some paths. It has no nodes if the managers cannot query them.

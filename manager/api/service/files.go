@@ -25,6 +25,10 @@ func checkFiles(st *state.State, have []*clusterpb.ResolvedFile, next *clusterpb
 			if !ok {
 				return fmt.Errorf("no %s %q: %w", file.Word(ref.GetKind()), ref.GetName(), errdefs.ErrNotFound)
 			}
+			isPlainTree := f.GetSpec().GetTree() && !f.GetSpec().GetTemplate() && f.GetSpec().GetLive() == nil
+			if ref.GetWritable() && !isPlainTree {
+				return fmt.Errorf("%s cannot be writable: only a tree that is not a template can: %w", file.Name(ref), errdefs.ErrInvalidArgument)
+			}
 			if err := checkMountsInside(st, f, ref, spec.MountsInside(c, ref)); err != nil {
 				return err
 			}

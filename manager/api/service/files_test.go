@@ -67,3 +67,21 @@ func TestMountsInsideConfigs(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyPlainTreesAreWritable(t *testing.T) {
+	archive, err := configtree.Pack(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, valid := range map[string]bool{"tree": true, "template": false, "plain": false} {
+		s, app := newStore(t, web()), specNamed("app")
+		s.Commit(state.CreateCluster(&raftpb.CreateCluster{Id: "c", Format: format.Seventh}))
+		config := &clusterpb.FileSpec{Kind: file.Config, Name: name, Tree: name != "plain", Template: name == "template"}
+		s.Commit(state.PutFile(&raftpb.PutFile{Id: "f1", Spec: config, Content: archive}))
+		pod.Main(app.GetTask()).Files = []*clusterpb.FileReference{{Kind: file.Config, Name: name, Writable: true}}
+		_, err := serve(s).CreateService(apitest.Request(t, "r1"), createWithoutResolving(app))
+		if (err == nil) != valid || err != nil && !strings.Contains(err.Error(), "cannot be writable") {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -492,7 +492,10 @@ type FileReference struct {
 	// a NUL byte. Entries of ContainerSpec.env override them.
 	Env bool `protobuf:"varint,7,opt,name=env,proto3" json:"env,omitempty"`
 	// account_files are the files of a tree that the node provides and keeps current.
-	AccountFiles  []*AccountFile `protobuf:"bytes,20,rep,name=account_files,json=accountFiles,proto3" json:"account_files,omitempty"`
+	AccountFiles []*AccountFile `protobuf:"bytes,20,rep,name=account_files,json=accountFiles,proto3" json:"account_files,omitempty"`
+	// writable gives each container its own copy of a config tree, which belongs to the container's user. The owner may
+	// write regardless of mode. The writes are lost when the container restarts. uid and gid must be 0.
+	Writable      bool `protobuf:"varint,21,opt,name=writable,proto3" json:"writable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -581,6 +584,13 @@ func (x *FileReference) GetAccountFiles() []*AccountFile {
 		return x.AccountFiles
 	}
 	return nil
+}
+
+func (x *FileReference) GetWritable() bool {
+	if x != nil {
+		return x.Writable
+	}
+	return false
 }
 
 // ResolvedFile identifies the revision of a secret or config that tasks use.
@@ -952,7 +962,7 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\x10KIND_ANNOTATIONS\x10\x02\x12\x11\n" +
 	"\rKIND_NODE_CPU\x10\x03\x12\x14\n" +
 	"\x10KIND_NODE_MEMORY\x10\x04\x12\x15\n" +
-	"\x11KIND_NODE_STORAGE\x10\x05\"\x87\x02\n" +
+	"\x11KIND_NODE_STORAGE\x10\x05\"\xa9\x02\n" +
 	"\rFileReference\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
@@ -961,7 +971,8 @@ const file_cluster_v1_file_proto_rawDesc = "" +
 	"\x03gid\x18\x05 \x01(\rR\x03gid\x12\x17\n" +
 	"\x04mode\x18\x06 \x01(\rH\x00R\x04mode\x88\x01\x01\x12\x16\n" +
 	"\x03env\x18\a \x01(\bB\x04\xe0\xf9\x18\x03R\x03env\x12B\n" +
-	"\raccount_files\x18\x14 \x03(\v2\x17.cluster.v1.AccountFileB\x04\xe0\xf9\x18\x04R\faccountFilesB\a\n" +
+	"\raccount_files\x18\x14 \x03(\v2\x17.cluster.v1.AccountFileB\x04\xe0\xf9\x18\x04R\faccountFiles\x12 \n" +
+	"\bwritable\x18\x15 \x01(\bB\x04\xe0\xf9\x18\aR\bwritableB\a\n" +
 	"\x05_mode\"\xf9\x01\n" +
 	"\fResolvedFile\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.cluster.v1.FileKindR\x04kind\x12\x12\n" +

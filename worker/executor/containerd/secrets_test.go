@@ -78,16 +78,18 @@ alone
 	}
 }
 
-// TestWritableConfigTree checks that each container gets a fresh copy, which its user can change.
+// TestWritableConfigTree checks that each container gets a fresh copy, which its user can change. A mode alone
+// does not select a copy, because released specs have modes such as 0644.
 func TestWritableConfigTree(t *testing.T) {
 	n := startNode(t)
 	n.busybox(t, box)
-	const script = `exec 2>&1; cd /conf; ls; stat -c '%a %u:%g' . site.in
+	const script = `exec 2>&1; cd /conf; ls; stat -c '%a %u:%g' . site.in /ro
 cp site.in site.conf; cat site.conf; echo more >> site.in; cat site.in /ro/site.in; chmod 700 .; touch /ro/x /secret/x; true`
 	const want = `key
 site.in
 755 33:34
 644 33:34
+755 0:0
 site
 site
 more
@@ -98,9 +100,9 @@ touch: /secret/x: Read-only file system
 	one := task(box, script, func(s *clusterpb.TaskSpec) {
 		pod.Main(s).User = "33:34"
 		pod.Main(s).Files = []*clusterpb.FileReference{
-			{Kind: file.Config, Name: "conf", Mode: new(uint32(0o644))},
-			{Kind: file.Config, Name: "conf", Target: "/ro"},
-			{Kind: file.Secret, Name: "tree", Target: "/secret", Mode: new(uint32(0o644))},
+			{Kind: file.Config, Name: "conf", Writable: true},
+			{Kind: file.Config, Name: "conf", Target: "/ro", Mode: new(uint32(0o644))},
+			{Kind: file.Secret, Name: "tree", Target: "/secret", Writable: true},
 			{Kind: file.Secret, Name: "key", Target: "/conf/key"},
 		}
 	})

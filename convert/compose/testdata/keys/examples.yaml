@@ -46,7 +46,7 @@ container/environment:
 container/files:
   app:
     secrets: [key, {source: key, target: /etc/key, uid: "1", gid: "2", mode: 0400}]
-    configs: [key, {source: key, target: /etc/conf, uid: "3", gid: "4", mode: "0640"}]
+    configs: [key, {source: key, target: /etc/conf, uid: "3", gid: "4", mode: "0640"}, {source: key, target: /copy, x-muster: {writable: true}}]
   secrets: {key: {external: true}, key1: {external: true}}
   configs: {key: {external: true}, key1: {external: true}}
 container/security:

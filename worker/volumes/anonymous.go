@@ -112,6 +112,7 @@ func (v directory) isLink() bool {
 
 // TrackAnonymous records the content of the anonymous volumes among the mounts of a single-container task, after they
 // were populated and before the container starts. mountPoints are the paths of everything mounted in the container.
+// The index in mounts is the mount's number, and an unused number has nil.
 func (r *Users) TrackAnonymous(t *clusterpb.Task, mounts []*clusterpb.Mount, mountPoints []string) error {
 	return r.store.anonymous.track(t, mounts, func(v directory, o *origin) {
 		for _, at := range mountPoints {
@@ -127,7 +128,7 @@ func (r *Users) TrackAnonymous(t *clusterpb.Task, mounts []*clusterpb.Mount, mou
 func (a *anonymousVolumes) resume(t *clusterpb.Task) {
 	for i, c := range t.GetSpec().GetContainers() {
 		// On failure, the next daemon tries again.
-		_ = a.track(pod.Narrow(t, i), anonymous.Mounts(c, t.GetImages()), func(directory, *origin) {})
+		_ = a.track(pod.Narrow(t, i), anonymous.Numbered(c, t.GetImages()), func(directory, *origin) {})
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/internal/host/diskspace"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/file"
 	"github.com/muster/muster/proto/template"
 )
 
@@ -251,6 +252,27 @@ func TestAnonymousVolumesOfOtherReleases(t *testing.T) {
 		n.restart()
 		time.Sleep(25 * time.Hour)
 		n.expect()
+	})
+}
+
+// An earlier release also mounted the image's volume at the target of a config.
+func TestAVolumeAtAConfigIsResumed(t *testing.T) {
+	withAnonymousNode(t, func(n *anonymousNode) {
+		task := anonymousTask("t1", 1)
+		task.Spec.Containers = []*clusterpb.ContainerSpec{{Image: "db", Files: []*clusterpb.FileReference{{Kind: file.Config, Name: "conf"}}}}
+		task.Images = []*clusterpb.ResolvedImage{{Image: "db", Volumes: []string{"/conf", "/data"}}}
+		targets := task.GetImages()[0].GetVolumes()
+		for number, target := range targets {
+			write(n.t, acquireVolume(n.t, n.Store, "t1", number, &clusterpb.VolumeMount{}), "row", target)
+		}
+		n.Users.ResumeTasks([]*clusterpb.Task{task}, template.Node{}, func(string) bool { return false })
+		time.Sleep(time.Minute)
+		n.expect(targets...)
+		for row, v := range n.byRow() {
+			if got := v.GetAnonymous().GetTarget(); got != row {
+				n.t.Errorf("the volume at %s is reported at %s", row, got)
+			}
+		}
 	})
 }
 

@@ -25,13 +25,26 @@ func Is(m *clusterpb.Mount) bool {
 	return m.GetVolume() != nil && v.GetName() == "" && !volume.IsExternal(v) && !m.GetReadOnly()
 }
 
-// Mounts returns a container's mounts, followed by one for each known volume of its image that it does not replace.
-func Mounts(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*clusterpb.Mount {
+// Numbered returns a container's mounts, followed by one for each known volume of its image that they do not cover. The
+// index is the number under which a node stores the mount, so it must be the same in every release. It therefore counts
+// a volume that a secret or config replaces, which earlier releases mounted.
+func Numbered(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*clusterpb.Mount {
 	mounts := slices.Clone(c.GetMounts())
 	for _, at := range pod.Resolved(images, c.GetImage()).GetVolumes() {
-		if !spec.ReplacesImageVolume(c, at) {
+		if !spec.Covers(c.GetMounts(), at) {
 			source := &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{}}
 			mounts = append(mounts, &clusterpb.Mount{Target: at, Source: source})
+		}
+	}
+	return mounts
+}
+
+// Mounts is like [Numbered], but has nil for each volume that a secret or config replaces.
+func Mounts(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*clusterpb.Mount {
+	mounts := Numbered(c, images)
+	for n := len(c.GetMounts()); n < len(mounts); n++ {
+		if spec.ReplacesImageVolume(c, mounts[n].GetTarget()) {
+			mounts[n] = nil
 		}
 	}
 	return mounts

@@ -32,6 +32,8 @@ import (
 type resolvedMount struct {
 	*clusterpb.Mount
 	at string
+	// number identifies the mount in the volume store.
+	number int
 	// declared is true if the mount comes from the image rather than the service.
 	declared bool
 }
@@ -64,7 +66,7 @@ func (x *Executor) prepareMounts(ctx context.Context, r executor.Request, progre
 		if err != nil {
 			return nil, fmt.Errorf("mount at %s: %w", m.GetTarget(), err)
 		}
-		list = append(list, resolvedMount{Mount: m, at: at})
+		list = append(list, resolvedMount{Mount: m, at: at, number: n})
 	}
 	return list, nil
 }
@@ -176,22 +178,24 @@ func rootPropagation(of string) string {
 
 // withImageVolumes adds an anonymous volume for each volume that the image declares, as Docker does. It
 // skips a path if the service has a mount at or above it, because that mount already stores the
-// data, or if the volume would hide a secret or config.
+// data, or if the volume would hide a secret or config. In the second case the volume still takes a number, because
+// earlier releases mounted it, and a task that restarts after an upgrade must find its other volumes.
 func (x *Executor) withImageVolumes(ctx context.Context, t *clusterpb.Task, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
 	own := &clusterpb.ContainerSpec{Files: pod.Main(t.GetSpec()).GetFiles()}
 	for _, m := range list {
 		own.Mounts = append(own.Mounts, m.Mount)
 	}
-	for _, p := range imageref.Volumes(img.Config.Volumes) {
+	uncovered := slices.DeleteFunc(imageref.Volumes(img.Config.Volumes), func(p string) bool { return spec.Covers(own.GetMounts(), p) })
+	for i, p := range uncovered {
 		if spec.ReplacesImageVolume(own, p) {
 			continue
 		}
-		v := &clusterpb.VolumeMount{}
-		at, err := x.cfg.Volumes.Volume(ctx, t.GetId(), len(list), v)
+		v, n := &clusterpb.VolumeMount{}, len(own.GetMounts())+i
+		at, err := x.cfg.Volumes.Volume(ctx, t.GetId(), n, v)
 		if err != nil {
 			return nil, fmt.Errorf("volume %s of the image: %w", text.Quote(p), err)
 		}
-		list = append(list, resolvedMount{Mount: &clusterpb.Mount{Target: p, Source: &clusterpb.Mount_Volume{Volume: v}}, at: at, declared: true})
+		list = append(list, resolvedMount{Mount: &clusterpb.Mount{Target: p, Source: &clusterpb.Mount_Volume{Volume: v}}, at: at, number: n, declared: true})
 	}
 	return list, nil
 }
@@ -200,6 +204,8 @@ func (x *Executor) withImageVolumes(ctx context.Context, t *clusterpb.Task, list
 func (x *Executor) trackAnonymous(t *clusterpb.Task, list []resolvedMount, ociSpec *specs.Spec) error {
 	var mounts []*clusterpb.Mount
 	for _, m := range list {
+		unused := make([]*clusterpb.Mount, m.number-len(mounts))
+		mounts = append(mounts, unused...)
 		mounts = append(mounts, m.Mount)
 	}
 	var mountPoints []string

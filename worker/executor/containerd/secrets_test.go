@@ -136,3 +136,19 @@ func TestConfigTreeReplacesImageVolume(t *testing.T) {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 }
+
+// The first start has no config, so it creates both volumes, as an earlier release did.
+func TestReplacedImageVolumeKeepsItsNumber(t *testing.T) {
+	n := startNode(t)
+	n.busybox(t, "volumes:1", func(c *v1.Config) { c.Volumes = map[string]struct{}{"/conf": {}, "/data": {}} })
+	one := task("volumes:1", "ls /data; touch /data/row /conf/stray 2>/dev/null; true")
+	n.output(t, one)
+	if err := n.Reset(t.Context(), one.GetId()); err != nil {
+		t.Fatal(err)
+	}
+	pod.Main(one.GetSpec()).Files = []*clusterpb.FileReference{{Kind: file.Config, Name: "conf"}}
+	one.Files = []*clusterpb.ResolvedFile{{Kind: file.Config, Name: "conf", FileId: "upload", Revision: 1, Tree: true}}
+	if got, want := n.output(t, one), "row\n"; got != want {
+		t.Errorf("/data has %q, want %q", got, want)
+	}
+}

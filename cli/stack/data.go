@@ -55,7 +55,7 @@ func (o dataOptions) writeVolumes(env *command.Env, volumes []project.Volume) {
 		}
 		if v.Used && v.Content == project.Files {
 			env.Warn(command.Printable(fmt.Sprintf("%s is a volume, so edits on this computer are not deployed; "+
-				"if it is configuration or code, list it in x-muster.upload, and otherwise in x-muster.data", path)))
+				"if it is configuration or code, list it in x-muster.upload, which discards writes, and otherwise in x-muster.data", path)))
 		}
 	}
 }
@@ -77,7 +77,7 @@ func (o *deployOptions) chooseImports(ctx context.Context, env *command.Env, nam
 	}
 	if !o.importData && !o.prompts(env) {
 		return nil, errtext.Preconditionf("this computer has data in %s, which the stack stores in a new volume: %s; "+
-			"for configuration or code, list the path in x-muster.upload", stackplan.List(paths), dataRemedy)
+			"for configuration or code, list the path in x-muster.upload, which discards writes", stackplan.List(paths), dataRemedy)
 	}
 	for _, v := range o.from.paths.Volumes {
 		if !hasNewData(v) {

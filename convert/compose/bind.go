@@ -53,25 +53,23 @@ func (p *project) sourceOfBind(bind value) string {
 const (
 	readOnlyUploads = "the nodes get a read-only copy of %s; add :ro, or, to allow writes to a path, " +
 		"list it in x-muster.data to keep them, or in x-muster.upload to discard them"
-	templateUploads = "each container gets its own copy of %s, and loses its writes when it restarts; " +
-		"list a path in x-muster.data to keep them, or in x-muster.upload to confirm this"
+	writableUploads = "each container gets its own copy of %s, and loses its writes when it restarts; " +
+		"to keep them, list the path in x-muster.data; if the container does not write to it, add :ro"
 	earlyUploads = `the nodes get a read-only copy of %s; add :ro, or, for a writable copy, upgrade all nodes, ` +
 		`run "muster swarm upgrade --finalize", and deploy again`
 )
 
-// allowWrites makes the upload of a writable bind writable, if losing the writes does no harm. It returns the format of
-// the warning about the writes, or "".
+// allowWrites makes the upload of a writable bind writable, if losing the writes probably does no harm. It returns the
+// format of the warning about the writes.
 func allowWrites(p *project, ref *clusterpb.FileReference, upload layout.Upload) (warning string) {
 	switch {
 	case !upload.Listed && !upload.HasTemplate:
 		return readOnlyUploads
 	case p.deploy.Deployed(p.name).ReadOnlyUploads:
 		return earlyUploads
-	case !upload.Listed:
-		warning = templateUploads
 	}
 	ref.Writable = true
-	return warning
+	return writableUploads
 }
 
 // warnOfUploads adds each warning once, with all of its paths.
@@ -97,8 +95,8 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 	upload, err := p.layout.Upload(layout.Path(source))
 	switch {
 	case errors.Is(err, layout.ErrUnlisted):
-		v.Errorf("%s exists only on this computer: create it on the node, or list it in x-muster.upload to copy it at each deploy, "+
-			"or in x-muster.data to import it into a volume once", source)
+		v.Errorf("%s exists only on this computer: create it on the node, or list it in x-muster.upload to copy it at each deploy "+
+			"and discard writes, or in x-muster.data to import it into a volume once", source)
 		return ref
 	case errors.Is(err, layout.ErrMissingFile) && p.decisionOf(v).Inferred:
 		v.Errorf("the file %s exists neither on a node nor on this computer: create it on the node, or mount a file of the project, "+
@@ -130,9 +128,23 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 	return ref
 }
 
-// reportUpload reports the most important way in which a copy differs from the bind mount that the file specifies.
+// reportUpload reports the most important way in which a copy differs from the bind mount that the file specifies. It
+// always reports lost writes, because the application gets no error for them.
 func reportUpload(p *project, v value, upload layout.Upload, writeWarning string) {
-	source, readOnly := p.sourceOfBind(v), get(v.Get("read_only"), flags.Bool)
+	if upload.Database != "" && !mountPoint(v).GetReadOnly() {
+		v.Errorf("%s contains the database file %s, but writes to its copies on the nodes are not kept; add :ro, or list the database's directory in x-muster.data",
+			p.sourceOfBind(v), upload.Database)
+		return
+	}
+	hasWarned := warnOfContent(p, v, upload)
+	if writeWarning == writableUploads || writeWarning != "" && !hasWarned {
+		p.uploadWarnings[writeWarning] = append(p.uploadWarnings[writeWarning], v)
+	}
+}
+
+// warnOfContent warns if a copy may not have the content that the user expects, and reports whether it did so.
+func warnOfContent(p *project, v value, upload layout.Upload) bool {
+	source := p.sourceOfBind(v)
 	hidden := p.layout.Hides(layout.Path(source))
 	switch {
 	case upload.Kept:
@@ -143,12 +155,10 @@ func reportUpload(p *project, v value, upload layout.Upload, writeWarning string
 		v.Warnf("%s does not exist, so an empty directory is mounted", source)
 	case hidden != nil:
 		v.Warnf("%s is copied to the nodes, and hides any version in volume %s; to mount that version, list the path in x-muster.data", source, hidden.Name)
-	case upload.Database != "" && !readOnly:
-		v.Errorf("%s contains the database file %s, but writes to its copies on the nodes are not kept; add :ro, or list the database's directory in x-muster.data",
-			source, upload.Database)
-	case writeWarning != "":
-		p.uploadWarnings[writeWarning] = append(p.uploadWarnings[writeWarning], v)
+	default:
+		return false
 	}
+	return true
 }
 
 // checkConfidential reports confidential files in the source of a project bind. The source is stored as a

@@ -80,6 +80,26 @@ func TestUploadGetsOneWarning(t *testing.T) {
 	bindTrial{mounts: mounts, want: "copy /etc/app, ./conf is missing or empty on this computer, so the stack keeps its deployed copy"}.run(t, state)
 }
 
+func TestListedUploadReportsLostWrites(t *testing.T) {
+	const list, lost = "upload: [./app]", "each container gets its own copy of ./app, and loses its writes .* add :ro"
+	for _, b := range []bindTrial{
+		{mounts: "./app:/a", files: "src/app/app/a", want: "writable copy /a, " + lost},
+		{mounts: "./app:/a", want: "writable copy /a, ./app does not exist.*, " + lost},
+		{mounts: "./app:/a", files: "src/app/app/a.db", want: "error ./app contains the database file a.db, .*"},
+		{mounts: "'./app:/a:ro'", files: "src/app/app/a.db", want: "copy /a"},
+	} {
+		b.lists = list
+		b.run(t, newState())
+	}
+	bindTrial{mounts: "./a.db:/a", files: "src/app/a.db", lists: "upload: [./a.db]", want: "error ./a.db contains the database file .*"}.run(t, newState())
+
+	// The upload replaces a volume.
+	state := newState()
+	bindTrial{mounts: "./app:/a", want: "volume app"}.run(t, state)
+	bindTrial{mounts: "./app:/a", files: "src/app/app/a.db", lists: list, want: "error ./app contains the database file .*"}.run(t, state)
+	bindTrial{mounts: "./app:/a", files: "src/app/app/a", lists: list, want: "writable copy /a, .*" + lost}.run(t, state)
+}
+
 // A cluster with an older state format would reject the deploy of a writable copy.
 func TestUploadIsReadOnlyUntilTheUpgradeIsFinalized(t *testing.T) {
 	b := bindTrial{mounts: "./conf:/etc/app", files: "src/app/conf/app.template", want: "copy /etc/app, the nodes get a read-only copy .* --finalize.*"}

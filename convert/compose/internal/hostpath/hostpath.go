@@ -126,7 +126,7 @@ func (q query) decide() Decision {
 		return d
 	case q.IsStored && len(eligible.found) > 0:
 		return q.warn(Convert, "exists on %s, but the stack keeps the data that it stores for this path; "+
-			"to mount the host path instead, list it in x-muster.host, and otherwise in x-muster.data or x-muster.upload", nodes(eligible.found))
+			"to mount the host path instead, list it in x-muster.host, and otherwise in x-muster.data, or in x-muster.upload, which discards writes", nodes(eligible.found))
 	case q.IsStored, cannotBind && q.OfClient && q.Replaces == "":
 		return Decision{Action: Convert}
 	case cannotBind && q.OfClient:

@@ -39,10 +39,10 @@ type Upload struct {
 func (l *Layout) Upload(p string) (u Upload, err error) {
 	u.Excluded = l.rootsBelow(p)
 	found := inspect(l.abs(p), u.Excluded)
-	u.Missing = found.missing
+	u.Missing, u.Database = found.missing, found.database
 	u.Listed = slices.Contains(l.in.Upload, p)
-	if !u.Listed {
-		u.Database = found.database
+	if u.Listed && found.isFile && isDatabaseFile(path.Base(p)) {
+		u.Database = path.Base(p)
 	}
 	// An empty copy would let the next deploy turn the path into a volume.
 	isPlaceholder := !found.hasFiles && !found.isFile && l.isWritten(p) && !u.Listed

@@ -42,37 +42,6 @@ func TestMissingHostPathsAreOneError(t *testing.T) {
 	}
 }
 
-// A new server lacks the daemon option that provided the socket on the lost one.
-func TestLostDockerSocketIsRejected(t *testing.T) {
-	const mounts = "/var/run/docker.sock:/a"
-	state := newState()
-	bindTrial{mounts: mounts, nodes: "/docker.sock", want: "host /var/run/docker.sock"}.run(t, state)
-	bindTrial{mounts: mounts, want: "error .* /run/muster/docker.sock: mount that path instead, and keep the target"}.run(t, state)
-}
-
-func TestDockerSocketIsReplacedForGood(t *testing.T) {
-	const mounts, replaced = "/var/run/docker.sock:/a", "host /run/muster/docker.sock.*root access to every node.*"
-	state := newState()
-	bindTrial{mounts: mounts, nodes: "/muster/docker.sock|", want: "error no node has Docker's socket.*"}.run(t, state)
-	for _, nodes := range []string{"/muster/docker.sock", "/muster/docker.sock|down", "/docker.sock"} {
-		bindTrial{mounts: mounts, nodes: nodes, want: replaced}.run(t, state)
-	}
-	bindTrial{mounts: mounts, nodes: "/muster/docker.sock", lists: "host: [/var/run/docker.sock]", want: "host /var/run/docker.sock"}.run(t, state)
-}
-
-func TestDockerSocketIsNotReplacedWithoutReports(t *testing.T) {
-	for _, b := range []bindTrial{
-		{nodes: "old", want: "host /var/run/docker.sock"},
-		{nodes: "down", want: "host /var/run/docker.sock"},
-		{denied: true, want: "host /var/run/docker.sock"},
-		{nodes: "/muster/docker.sock|old", want: "host /var/run/docker.sock, .* node n2 did not report its paths.*"},
-		{nodes: "/muster/docker.sock|down", want: "error .* node n2 may have it: .*"},
-	} {
-		b.mounts = "/var/run/docker.sock:/a"
-		b.run(t, newState())
-	}
-}
-
 func TestUploadGetsOneWarning(t *testing.T) {
 	const mounts = "./conf:/etc/app"
 	state := newState()

@@ -116,7 +116,7 @@ func (q query) decide() Decision {
 		return Decision{Action: Reject, Message: q.Name + " is a socket or an interface of the kernel: remove it from x-muster.data and x-muster.upload"}
 	case q.Chosen != nil:
 		return Decision{Action: *q.Chosen}
-	case q.IsReplacedSocket, enginesocket.IsDockerPath(q.Host) && !q.idle && eligible.isAbsent():
+	case q.IsReplacedSocket, enginesocket.IsDockerPath(q.Host) && eligible.isAbsent():
 		return q.replaceDockerSocket()
 	case q.IsBound:
 		return q.decideBound(eligible)
@@ -135,23 +135,6 @@ func (q query) decide() Decision {
 		return q.decideFound()
 	}
 	return q.decideNotFound(eligible)
-}
-
-// replaceDockerSocket mounts muster's socket. The daemon option docker-socket would work too, but a server that replaces a
-// lost one does not have it.
-//
-// A first replacement always has evidence: each eligible node has reported that Docker's socket is missing, and the same
-// report covers muster's socket. Later deploys need no report, so that a node that is down does not change the service.
-func (q query) replaceDockerSocket() Decision {
-	engine := query{Source: &Source{Host: enginesocket.Default}, hosts: q.hosts}.survey(q.Mounts...)
-	if !q.IsReplacedSocket && len(engine.missing) > 0 {
-		return Decision{Action: Reject, Message: "no node has Docker's socket, but each serves its API in its run directory, " +
-			"by default at " + enginesocket.Default + ": mount that path instead, and keep the target"}
-	}
-	d := q.warn(Keep, "is replaced by %s, which has the same API and, on a manager, gives root access to every node; "+
-		"to confirm this, mount that path instead", enginesocket.Default)
-	d.Host = enginesocket.Default
-	return d
 }
 
 // decideNotFound decides for a path without stored data that no eligible node has reported.

@@ -1,0 +1,24 @@
+package hostpath
+
+import "github.com/muster/muster/internal/host/enginesocket"
+
+// replaceDockerSocket mounts muster's socket. The daemon option docker-socket would work too, but a server that replaces a
+// lost one does not have it.
+//
+// A first replacement always has evidence: each eligible node has reported that Docker's socket is missing, and the same
+// report covers muster's socket. Later deploys need no report, so that a node that is down does not change the service.
+func (q query) replaceDockerSocket() Decision {
+	engine := query{Source: &Source{Host: enginesocket.Default}, hosts: q.hosts}.survey(q.Mounts...)
+	if !q.IsReplacedSocket && len(engine.missing) > 0 {
+		action := Reject
+		if q.idle { // no task of this deploy needs the socket
+			action = Keep
+		}
+		return Decision{Action: action, Message: "no node has Docker's socket, but each serves its API in its run directory, " +
+			"by default at " + enginesocket.Default + ": mount that path instead, and keep the target"}
+	}
+	d := q.warn(Keep, "is replaced by %s, which has the same API and, on a manager, gives root access to every node; "+
+		"to confirm this, mount that path instead", enginesocket.Default)
+	d.Host = enginesocket.Default
+	return d
+}

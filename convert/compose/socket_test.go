@@ -25,8 +25,8 @@ func TestDockerSocketIsNotReplacedWithoutReports(t *testing.T) {
 		{nodes: "old", want: "host /var/run/docker.sock"},
 		{nodes: "down", want: "host /var/run/docker.sock"},
 		{denied: true, want: "host /var/run/docker.sock"},
-		{nodes: "/muster/docker.sock|old", want: "host /var/run/docker.sock, .* node n2 did not report its paths.*"},
-		{nodes: "/muster/docker.sock|down", want: "error .* node n2 may have it: .*"},
+		{nodes: "/muster/docker.sock|old", want: "host /var/run/docker.sock, .* node n2 did not report its paths.*mount /run/muster/docker.sock instead"},
+		{nodes: "/muster/docker.sock|down", want: "error .* node n2 may have it: start or remove the node; .*mount /run/muster/docker.sock instead"},
 	} {
 		b.mounts = "/var/run/docker.sock:/a"
 		b.run(t, newState())

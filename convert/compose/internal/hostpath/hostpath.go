@@ -151,6 +151,8 @@ func (q query) decideNotFound(eligible survey) Decision {
 		return Decision{}
 	case q.idle:
 		return q.warn(Keep, "is missing, but stays a host path, because the deploy starts no task that mounts it%s", q.alternative())
+	case len(eligible.down) > 0 && enginesocket.IsDockerPath(q.Host):
+		return q.reject("exists on no connected node, but %s may have it: start or remove the node", nodes(eligible.down))
 	case len(eligible.down) > 0:
 		return q.reject("exists on no connected node, but %s may have it: start or remove the node, or list the path in x-muster.host", nodes(eligible.down))
 	}
@@ -228,8 +230,11 @@ func (s *Source) reject(format string, args ...any) Decision {
 	return d
 }
 
-// alternative returns the end of a message that offers a volume, if a volume can replace the path.
+// alternative returns the end of a message that offers a volume or muster's socket, if one can replace the path.
 func (s *Source) alternative() string {
+	if enginesocket.IsDockerPath(s.Host) {
+		return socketRemedy
+	}
 	if !isDataDir(s.Host) || isProgram(s.Host) || s.MustExist {
 		return ""
 	}

@@ -2,6 +2,9 @@ package hostpath
 
 import "github.com/muster/muster/internal/host/enginesocket"
 
+// socketRemedy ends a message about Docker's socket.
+const socketRemedy = "; for this cluster's containers, mount " + enginesocket.Default + " instead"
+
 // replaceDockerSocket mounts muster's socket. The daemon option docker-socket would work too, but a server that replaces a
 // lost one does not have it.
 //

@@ -2,11 +2,13 @@ package compose_test
 
 import "testing"
 
+const foundSocket = "/var/run/docker.sock exists on node n1, and may be Docker's; .* mount /run/muster/docker.sock instead; .*x-muster.host"
+
 // A new server lacks the daemon option that provided the socket on the lost one.
 func TestLostDockerSocketIsRejected(t *testing.T) {
 	const mounts = "/var/run/docker.sock:/a"
 	state := newState()
-	bindTrial{mounts: mounts, nodes: "/docker.sock", want: "host /var/run/docker.sock"}.run(t, state)
+	bindTrial{mounts: mounts, nodes: "/docker.sock", want: "host /var/run/docker.sock, " + foundSocket}.run(t, state)
 	bindTrial{mounts: mounts, want: "error .* /run/muster/docker.sock: mount that path instead, and keep the target"}.run(t, state)
 }
 
@@ -39,4 +41,13 @@ func TestDockerSocketIsReplacedForIdleServices(t *testing.T) {
 		bindTrial{mounts: mounts, more: idle, nodes: "/muster/docker.sock", want: "host /run/muster/docker.sock, .* is replaced by .*"}.run(t, newState())
 		bindTrial{mounts: mounts, more: idle, want: "host /var/run/docker.sock, no node has Docker's socket.*"}.run(t, newState())
 	}
+}
+
+func TestExistingDockerSocketGetsAWarning(t *testing.T) {
+	b := bindTrial{mounts: "/var/run/docker.sock:/a", nodes: "/docker.sock|/muster/docker.sock", want: "host /var/run/docker.sock, " + foundSocket}
+	state := newState()
+	b.run(t, state)
+	b.run(t, state)
+	b.lists, b.want = "host: [/var/run/docker.sock]", "host /var/run/docker.sock"
+	b.run(t, state)
 }

@@ -118,6 +118,8 @@ func (q query) decide() Decision {
 		return Decision{Action: *q.Chosen}
 	case q.IsReplacedSocket, enginesocket.IsDockerPath(q.Host) && eligible.isAbsent():
 		return q.replaceDockerSocket()
+	case enginesocket.IsDockerPath(q.Host) && len(eligible.found) > 0:
+		return q.keepDockerSocket(eligible)
 	case q.IsBound:
 		return q.decideBound(eligible)
 	case q.Moved != "" && (cannotBind || eligible.isAbsent()):

@@ -25,3 +25,16 @@ func (q query) replaceDockerSocket() Decision {
 	d.Host = enginesocket.Default
 	return d
 }
+
+// keepDockerSocket warns, because dockerd shows none of the cluster's containers. The nodes do not report whether the
+// path is a link to muster's socket.
+func (q query) keepDockerSocket(eligible survey) Decision {
+	if d := q.decideFound(); d.Action == Reject && !q.IsBound {
+		return d
+	}
+	return q.warnOfFoundSocket(eligible)
+}
+
+func (s *Source) warnOfFoundSocket(eligible survey) Decision {
+	return s.warn(Keep, "exists on %s, and may be Docker's%s; to keep it without this warning, list it in x-muster.host", nodes(eligible.found), socketRemedy)
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/muster/muster/convert/compose"
 	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	systempb "github.com/muster/muster/proto/system/v1"
 )
@@ -21,7 +22,8 @@ type bindTrial struct {
 	mounts, more, lists string
 	// files are the client's, relative to its home directory. A file named key is private.
 	files string
-	// nodes has the paths of n1, n2 and so on, separated by "|". A node may instead be "down" or "old".
+	// nodes has the paths of n1, n2 and so on, separated by "|". A node may instead be "down" or "old". n1 is
+	// the only manager, and the word "reader" grants a worker read access.
 	nodes  string
 	denied bool
 	// want matches the mounts and the warnings, or the error.
@@ -37,6 +39,13 @@ func (b bindTrial) hosts(_ string, paths []string) project.Hosts {
 		n := project.HostPaths{Reported: has != "down" && has != "old", Missing: make(map[string]*systempb.MissingPath), Node: &clusterpb.Node{
 			Description: &clusterpb.NodeDescription{Hostname: "n" + string(rune('1'+i))},
 		}}
+		n.Node.Role = clusterpb.NodeRole_NODE_ROLE_WORKER
+		if i == 0 {
+			n.Node.Role = clusterpb.NodeRole_NODE_ROLE_MANAGER
+		}
+		if slices.Contains(strings.Fields(has), "reader") {
+			n.Node.Spec = &clusterpb.NodeSpec{Labels: map[string]string{call.AccessLabel: call.AccessRead}}
+		}
 		if has != "down" {
 			n.Node.Status = &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY}
 		}

@@ -51,3 +51,20 @@ func TestExistingDockerSocketGetsAWarning(t *testing.T) {
 	b.lists, b.want = "host: [/var/run/docker.sock]", "host /var/run/docker.sock"
 	b.run(t, state)
 }
+
+func TestReplacedDockerSocketNamesItsAccess(t *testing.T) {
+	const (
+		access  = "host /run/muster/docker.sock, [^;]* root access to every node, even with :ro; "
+		worker  = "a worker returns 503 [^;]*node.role==manager[^;]*muster.access=read; "
+		silence = "to silence this warning, mount that path"
+	)
+	for _, b := range []bindTrial{
+		{nodes: "/muster/docker.sock", want: access + silence},
+		{nodes: "/muster/docker.sock|/muster/docker.sock", want: access + worker + silence},
+		{nodes: "/muster/docker.sock|/muster/docker.sock reader", want: access + silence},
+		{nodes: "/muster/docker.sock|/muster/docker.sock", more: "deploy: {placement: {constraints: [node.role==manager]}}", want: access + silence},
+	} {
+		b.mounts = "'/var/run/docker.sock:/a:ro'"
+		b.run(t, newState())
+	}
+}

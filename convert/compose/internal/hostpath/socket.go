@@ -1,6 +1,13 @@
 package hostpath
 
-import "github.com/muster/muster/internal/host/enginesocket"
+import (
+	"slices"
+
+	"github.com/muster/muster/internal/host/enginesocket"
+	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/proto/call"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
+)
 
 // socketRemedy ends a message about Docker's socket.
 const socketRemedy = "; for this cluster's containers, mount " + enginesocket.Default + " instead"
@@ -20,10 +27,19 @@ func (q query) replaceDockerSocket() Decision {
 		return Decision{Action: action, Message: "no node has Docker's socket, but each serves its API in its run directory, " +
 			"by default at " + enginesocket.Default + ": mount that path instead, and keep the target"}
 	}
-	d := q.warn(Keep, "is replaced by %s, which has the same API and, on a manager, gives root access to every node; "+
-		"to confirm this, mount that path instead", enginesocket.Default)
+	d := q.warn(Keep, "is replaced by %s, which on a manager gives root access to every node, even with :ro", enginesocket.Default)
+	if slices.ContainsFunc(q.hosts.Nodes, q.isRestrictedWorker) {
+		d.Message += "; a worker returns 503 for requests about services: add the constraint node.role==manager, or the node label muster.access=read"
+	}
+	d.Message += "; to silence this warning, mount that path"
 	d.Host = enginesocket.Default
 	return d
+}
+
+// isRestrictedWorker reports whether a node can run a task that mounts the source, and cannot read the cluster's state.
+func (q query) isRestrictedWorker(n project.HostPaths) bool {
+	isWorker := n.Node.GetRole() == clusterpb.NodeRole_NODE_ROLE_WORKER
+	return isWorker && !call.GrantsRead(n.Node.GetSpec().GetLabels()) && isEligible(n, q.Mounts)
 }
 
 // keepDockerSocket warns, because dockerd shows none of the cluster's containers. The nodes do not report whether the

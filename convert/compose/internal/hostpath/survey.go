@@ -30,10 +30,15 @@ func IsAbsent(host string, constraints []constraint.Constraint, hosts project.Ho
 	return query{Source: &Source{Host: host}, hosts: hosts}.survey(Mount{Constraints: constraints}).isAbsent()
 }
 
-// survey covers the nodes that meet the constraints of any of the mounts.
+// isEligible reports whether a node meets the constraints of any of the mounts.
+func isEligible(n project.HostPaths, mounts []Mount) bool {
+	return slices.ContainsFunc(mounts, func(m Mount) bool { return constraint.MatchAll(m.Constraints, n.Node) })
+}
+
+// survey covers the nodes that are eligible for the mounts.
 func (q query) survey(mounts ...Mount) (s survey) {
 	for _, n := range q.hosts.Nodes {
-		if !slices.ContainsFunc(mounts, func(m Mount) bool { return constraint.MatchAll(m.Constraints, n.Node) }) {
+		if !isEligible(n, mounts) {
 			continue
 		}
 		name, missing := lifecycle.NodeName(n.Node), n.Missing[q.Host]

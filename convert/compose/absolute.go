@@ -81,11 +81,11 @@ func (p *project) portablePath(written, original string) string {
 func queryHosts(p *project) projectvolume.Hosts {
 	var queried []string
 	for _, s := range p.absolute {
-		if s.Chosen == nil && path.IsAbs(s.Host) {
+		switch {
+		case p.isUnlistedSocket(s):
+			queried = append(queried, s.Host, enginesocket.Default)
+		case s.Chosen == nil && path.IsAbs(s.Host):
 			queried = append(queried, s.Host)
-		}
-		if s.Chosen == nil && enginesocket.IsDockerPath(s.Host) {
-			queried = append(queried, enginesocket.Default)
 		}
 	}
 	for _, workload := range p.Workloads() {
@@ -97,10 +97,35 @@ func queryHosts(p *project) projectvolume.Hosts {
 	return p.deploy.Hosts(p.name, slices.Compact(queried))
 }
 
+// addAbsoluteBinds collects the absolute sources. With --bind host, it collects only Docker's socket, for a warning.
 func addAbsoluteBinds(p *project) {
 	for _, workload := range p.Workloads() {
 		for _, v := range binds(workload) {
-			addAbsoluteBind(p, workload, v)
+			if !p.bindHost || enginesocket.IsDockerPath(path.Clean(v.Get("source").Text())) {
+				addAbsoluteBind(p, workload, v)
+			}
+		}
+	}
+}
+
+// isUnlistedSocket reports whether a source is Docker's socket, and no list of x-muster covers it.
+func (p *project) isUnlistedSocket(s *absoluteSource) bool {
+	return enginesocket.IsDockerPath(s.Host) && listedAction(p, s.Host) == nil
+}
+
+// warnOfKeptSockets reports each mount of Docker's socket that a setting for host paths exempts from the replacement.
+func warnOfKeptSockets(p *project, hosts projectvolume.Hosts) {
+	cause := "bind.create_host_path"
+	if p.bindHost {
+		cause = "--bind host"
+	}
+	for _, s := range sortedValues(p.absolute) {
+		isExempt := p.bindHost || s.Chosen != nil
+		if !isExempt || !p.isUnlistedSocket(s) {
+			continue
+		}
+		if warning := hostpath.KeptSocketWarning(&s.Source, hosts, cause); warning != "" {
+			s.binds[0].Warnf("%s", warning)
 		}
 	}
 }

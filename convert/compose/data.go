@@ -43,9 +43,7 @@ func planBinds(p *project) {
 	if p.isolated {
 		return
 	}
-	if !p.bindHost {
-		addAbsoluteBinds(p)
-	}
+	addAbsoluteBinds(p)
 	hosts := queryHosts(p)
 	checkDevices(p, hosts)
 	if !p.bindHost {
@@ -53,6 +51,7 @@ func planBinds(p *project) {
 		planLayout(p)
 	}
 	keepHostPaths(p)
+	warnOfKeptSockets(p, hosts)
 	if !p.bindHost {
 		reportAbsoluteBinds(p)
 		for _, workload := range p.Workloads() {

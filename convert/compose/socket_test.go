@@ -68,3 +68,30 @@ func TestReplacedDockerSocketNamesItsAccess(t *testing.T) {
 		b.run(t, newState())
 	}
 }
+
+func TestDockerSocketThatIsNotReplacedGetsAWarning(t *testing.T) {
+	const (
+		short    = "/var/run/docker.sock:/a"
+		creating = "{type: bind, source: /var/run/docker.sock, target: /a, bind: {create_host_path: true}}"
+		kept     = "host /var/run/docker.sock"
+		remedy   = ".* mount /run/muster/docker.sock instead.*"
+	)
+	for _, b := range []bindTrial{{mounts: short, lists: "bind: host"}, {mounts: creating}} {
+		b.nodes, b.want = "/muster/docker.sock", kept+", .* does not exist on node n1, and is not replaced "+remedy
+		b.run(t, newState())
+		b.nodes, b.want = "/docker.sock", kept+", "+foundSocket
+		b.run(t, newState())
+
+		state := newState()
+		bindTrial{mounts: short, nodes: "/muster/docker.sock", want: "host /run/muster/docker.sock, .*"}.run(t, state)
+		b.nodes, b.want = "down", kept+", .* is no longer replaced "+remedy
+		b.run(t, state)
+	}
+	bindTrial{mounts: short, lists: "bind: host, host: [/var/run/docker.sock]", want: kept}.run(t, newState())
+
+	// Docker's CLI has deployed the stack, which therefore keeps its host paths.
+	state := newState()
+	bindTrial{mounts: "./data:/d, /run/muster/docker.sock:/a", lists: "bind: host", want: "host .*"}.run(t, state)
+	state.Inputs = nil
+	bindTrial{mounts: "./data:/d, " + short, nodes: "/muster/docker.sock", want: "host .*, " + kept + ", .* is no longer replaced " + remedy}.run(t, state)
+}

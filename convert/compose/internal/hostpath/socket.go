@@ -54,3 +54,16 @@ func (q query) keepDockerSocket(eligible survey) Decision {
 func (s *Source) warnOfFoundSocket(eligible survey) Decision {
 	return s.warn(Keep, "exists on %s, and may be Docker's%s; to keep it without this warning, list it in x-muster.host", nodes(eligible.found), socketRemedy)
 }
+
+// KeptSocketWarning returns the warning for Docker's socket if the setting cause prevents its replacement, or "".
+func KeptSocketWarning(s *Source, hosts project.Hosts, cause string) string {
+	switch eligible := (query{Source: s, hosts: hosts}).survey(s.Mounts...); {
+	case s.IsReplacedSocket:
+		return s.warn(Keep, "is no longer replaced by muster's socket, because of %s%s", cause, socketRemedy).Message
+	case len(eligible.found) > 0:
+		return s.warnOfFoundSocket(eligible).Message
+	case len(eligible.missing) > 0:
+		return s.warn(Keep, "does not exist on %s, and is not replaced because of %s%s", nodes(eligible.missing), cause, socketRemedy).Message
+	}
+	return ""
+}

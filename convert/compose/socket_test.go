@@ -19,6 +19,7 @@ func TestDockerSocketIsReplacedForGood(t *testing.T) {
 	for _, nodes := range []string{"/muster/docker.sock", "/muster/docker.sock|down", "/docker.sock"} {
 		bindTrial{mounts: mounts, nodes: nodes, want: replaced}.run(t, state)
 	}
+	bindTrial{mounts: mounts, nodes: "/docker.sock", want: replaced + "to mount the socket on node n1 instead, list /var/run/docker.sock in x-muster.host"}.run(t, state)
 	bindTrial{mounts: mounts, nodes: "/muster/docker.sock", lists: "host: [/var/run/docker.sock]", want: "host /var/run/docker.sock"}.run(t, state)
 }
 

@@ -117,7 +117,7 @@ func (q query) decide() Decision {
 	case q.Chosen != nil:
 		return Decision{Action: *q.Chosen}
 	case q.IsReplacedSocket, enginesocket.IsDockerPath(q.Host) && eligible.isAbsent():
-		return q.replaceDockerSocket()
+		return q.replaceDockerSocket(eligible)
 	case enginesocket.IsDockerPath(q.Host) && len(eligible.found) > 0:
 		return q.keepDockerSocket(eligible)
 	case q.IsBound:

@@ -1,6 +1,7 @@
 package hostpath
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/muster/muster/internal/host/enginesocket"
@@ -17,7 +18,7 @@ const socketRemedy = "; for this cluster's containers, mount " + enginesocket.De
 //
 // A first replacement always has evidence: each eligible node has reported that Docker's socket is missing, and the same
 // report covers muster's socket. Later deploys need no report, so that a node that is down does not change the service.
-func (q query) replaceDockerSocket() Decision {
+func (q query) replaceDockerSocket(eligible survey) Decision {
 	engine := query{Source: &Source{Host: enginesocket.Default}, hosts: q.hosts}.survey(q.Mounts...)
 	if !q.IsReplacedSocket && len(engine.missing) > 0 {
 		action := Reject
@@ -32,6 +33,9 @@ func (q query) replaceDockerSocket() Decision {
 		d.Message += "; a worker returns 503 for requests about services: add the constraint node.role==manager, or the node label muster.access=read"
 	}
 	d.Message += "; to silence this warning, mount that path"
+	if len(eligible.found) > 0 {
+		d.Message += fmt.Sprintf("; to mount the socket on %s instead, list %s in x-muster.host", nodes(eligible.found), q.Name)
+	}
 	d.Host = enginesocket.Default
 	return d
 }

@@ -489,6 +489,7 @@
   save: {spelling: ID}
 - name: service-inspect-spelling
   send: GET /services/spelling
+  until: {Endpoint.Ports.0.TargetPort: 53} # Swarm allocates ports after it has responded
 - name: service-create-by-name
   send: POST /services/create
   body: >-

@@ -160,13 +160,14 @@ func (x *Executor) signalOrphan(taskID string, sig syscall.Signal) error {
 
 // endOrphans cleans up a task that containerd has no record of. containerd loses its state and
 // sockets if the run directory is emptied, or if it is killed while deleting the task. The shim and
-// the processes keep running. A remaining cgroup or shim socket indicates such leftovers.
+// the processes keep running. An interrupted start can leave only runc's state, which would block all later starts.
 func (x *Executor) endOrphans(taskID string) error {
 	left, err := x.host.directories(x.cgroup(taskID))
 	if err != nil {
 		return err
 	}
-	if len(left) == 0 && !exists(x.shimSocket(taskID)) {
+	runcState := filepath.Join(x.runcRoot(), x.cfg.Namespace, taskID)
+	if len(left) == 0 && !exists(x.shimSocket(taskID)) && !exists(runcState) {
 		return nil
 	}
 	x.cfg.Log.Warn("containerd lost a task: killing its remaining processes", "task", taskID)
@@ -179,7 +180,7 @@ func (x *Executor) endOrphans(taskID string) error {
 			return fmt.Errorf("kill remaining processes of task %s: %w", taskID, err)
 		}
 	}
-	if err := os.RemoveAll(filepath.Join(x.runcRoot(), x.cfg.Namespace, taskID)); err != nil {
+	if err := os.RemoveAll(runcState); err != nil {
 		return fmt.Errorf("remove runc state of the container: %w", err)
 	}
 	return x.removeShimSocket(taskID)

@@ -2,6 +2,8 @@ package containerd_test
 
 import (
 	"cmp"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/containerd/containerd/v2/defaults"
@@ -58,4 +60,12 @@ func TestStandaloneKeepsItsFilesAndReportsTheCurrentRun(t *testing.T) {
 		t.Fatalf("removal of the snapshot with the container's ID: %v", err)
 	}
 	run(3)
+
+	// An interrupted start can leave nothing but runc's state, because systemd removes an empty cgroup.
+	states, err := filepath.Glob(filepath.Join(n.dir, "run", "runc", "*", containerID))
+	if must(cmp.Or(err, s.Reap(ctx, containerID))); len(states) != 1 {
+		t.Fatalf("runc's state is in %q, want one directory", states)
+	}
+	must(os.Mkdir(states[0], 0o700))
+	run(4)
 }

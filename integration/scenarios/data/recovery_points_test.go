@@ -299,6 +299,36 @@ func TestBackupOfAStoppedStackReportsLaterChanges(t *testing.T) {
 		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
 		o.expectMatch(o.muster("backup restore --dry-run shop_data", 0, ""))
 		o.release()
+		o.muster("backup restore --dry-run shop_data", 0, "does not match.*secret password had another value.*shop_web ran nginx:1 instead of nginx:2")
+	})
+}
+
+// A new stack has no updates, so only the record of the earlier backup shows the difference.
+func TestBackupOfAStoppedStackIsComparedWithANewStack(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.do("stack rm shop")
+		o.backUpLater("shop_data")
+		backups := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))
+		o.RunWithInput("m1", "new", "secret update password -", 0, "")
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		o.muster("backup status", 0, "volume shop_data: its newest backup does not match")
+		o.do(o.advisedDeploy("backup restore -y shop_data "+backups[len(backups)-1], "shop_data") + " -y")
+		o.expectMounted("/run/secrets/password", "old")
+	})
+}
+
+func TestBackupWithoutAnyRecordReportsNewServices(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.do("stack rm shop")
+		o.backUpLater("shop_data")
+		backups := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))
+		for _, earlier := range backups[:len(backups)-1] {
+			o.do("volume backups rm --force shop_data " + earlier)
+		}
+		time.Sleep(time.Second)
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		o.muster("backup restore --dry-run shop_data", 0, "does not match.*service shop_db was created later")
+		o.release()
 		o.muster("backup restore --dry-run shop_data", 0, "does not match.*service shop_db was updated later")
 	})
 }

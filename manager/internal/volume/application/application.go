@@ -173,7 +173,7 @@ func (a Application) digest(key string, content []byte) string {
 }
 
 // Mismatch describes how the application differs from the one that ran on a backup, or returns "". A service or a secret
-// that was added since is not a difference.
+// that was added since is not a difference. Without a record of services, it reports any later update or new deploy.
 func (a Application) Mismatch(b *nodepb.RepositoryBackup) string {
 	if b == nil || len(a.services) == 0 {
 		return ""
@@ -181,6 +181,9 @@ func (a Application) Mismatch(b *nodepb.RepositoryBackup) string {
 	found := a.differences(b.GetApplication())
 	if hasServices := len(b.GetApplication()) > 1; !hasServices { // the entry keyID is always there
 		found = a.changesAfter(b.GetAt().AsTime())
+		if len(found) == 0 {
+			found = a.creationsAfter(b.GetAt().AsTime())
+		}
 	}
 	return describe("backup", found)
 }
@@ -193,7 +196,7 @@ func describe(kind string, differences []string) string {
 }
 
 // difference matches an item of a mismatch, with the kind and the name of its object.
-var difference = lazyregexp.New(`(service|secret|config) ([^\s/]+)\S* (is missing|had other settings|had another value|was updated later|ran \S+ instead of [^\s,)]+)`)
+var difference = lazyregexp.New(`(service|secret|config) ([^\s/]+)\S* (is missing|had other settings|had another value|was (?:created|updated) later|ran \S+ instead of [^\s,)]+)`)
 
 // Redact removes the differences of the objects that a user may not read from a text. It leaves other texts as they are.
 func Redact(message string, canRead func(kind, name string) bool) string {
@@ -249,6 +252,18 @@ func (a Application) changesAfter(captured time.Time) (found []string) {
 		if svc.GetUpdate().GetStartedAt().AsTime().After(captured) {
 			found = append(found, "service "+svc.GetSpec().GetName()+" was updated later")
 		}
+	}
+	return found
+}
+
+// creationsAfter names the services if all of them are newer than a backup, as when a stack was removed and deployed
+// again. Otherwise the newer ones are additions.
+func (a Application) creationsAfter(captured time.Time) (found []string) {
+	for _, svc := range a.services {
+		if !svc.GetCreatedAt().AsTime().After(captured) {
+			return nil
+		}
+		found = append(found, "service "+svc.GetSpec().GetName()+" was created later")
 	}
 	return found
 }

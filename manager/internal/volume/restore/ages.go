@@ -63,7 +63,7 @@ func Ages(ctx context.Context, st *state.State, list lister, now time.Time) (lin
 		case errs[i] != nil:
 			age = "unknown; the repository could not be read"
 		}
-		if differences := mismatch(st, name, set[name]); differences != "" {
+		if differences := c.mismatch(st, name, set[name]); differences != "" {
 			age += "; warning: " + differences
 		}
 		if candidates := c.choice(st, name, now); candidates != nil {

@@ -62,6 +62,12 @@ type listing struct {
 	foreign *controlpb.ForeignBackups_Volume
 }
 
+// withLines returns the listing with its current backups as its lines.
+func (l listing) withLines() listing {
+	l.lines = [][]*nodepb.RepositoryBackup{slices.Clone(l.backups), l.others}
+	return l
+}
+
 // list reads a repository on a node. Data that the restore of the cluster has left behind is read from the origin, unless
 // the origin has no backup of it.
 func (s *Restorer) list(ctx context.Context, st *state.State, nodeID, name string) (listing, error) {
@@ -104,7 +110,7 @@ func readListing(ctx context.Context, st *state.State, name string, list lister)
 				l.unreadable = first.GetId()
 			}
 			l.backups, l.others = byLine(st.Cluster().GetRecovery(), slices.DeleteFunc(resp.GetBackups(), restic.Unreadable), set, state.VolumeCopies(st, name))
-			return l, nil
+			return l.withLines(), nil
 		}
 		errs = append(errs, err)
 	}
@@ -255,7 +261,7 @@ func (op operation) selectBackups(st *state.State, c catalog, now time.Time) *ra
 	}
 	return op.update(func(name string, r *clusterpb.VolumeRestore) {
 		c[name].assign(r, selected[name])
-		r.Mismatch = storedMismatch(st, name, selected[name])
+		r.Mismatch = c.storedMismatch(st, name, selected[name])
 	})
 }
 

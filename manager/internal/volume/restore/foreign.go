@@ -42,7 +42,6 @@ func (s *Restorer) listFor(ctx context.Context, st *state.State, r *controlpb.St
 	} else {
 		l, err = s.list(ctx, st, s.cfg.Store.ID(), name)
 	}
-	l.lines = [][]*nodepb.RepositoryBackup{slices.Clone(l.backups), l.others}
 	if r.GetBefore() != nil && name == r.GetName() { // the other volumes follow from its capture
 		l.backups = slices.DeleteFunc(l.backups, func(b *nodepb.RepositoryBackup) bool { return !b.GetAt().AsTime().Before(r.GetBefore().AsTime()) })
 	}
@@ -67,7 +66,7 @@ func (s *Restorer) listForeign(ctx context.Context, st *state.State, foreign *co
 		l.unreadable = all[0].GetId()
 	}
 	l.backups, l.others = byLine(foreign.GetRecovery(), slices.DeleteFunc(all, restic.Unreadable), v.GetSet(), nil)
-	return l, nil
+	return l.withLines(), nil
 }
 
 // backupSet returns the records of the cluster that has stored a listing's backups.

@@ -87,7 +87,7 @@ func planRequest(st *state.State, r *controlpb.StartRestoreRequest, c catalog, r
 		}}
 		c[source].assign(item.GetTo(), set[source])
 		if isInPlace(r) {
-			item.To.Mismatch = storedMismatch(st, name, set[source])
+			item.To.Mismatch = c.storedMismatch(st, name, set[source])
 		}
 		item.Foreign = c[source].foreign.GetRepository()
 		from := c.originOf(st, r, source, set[source])

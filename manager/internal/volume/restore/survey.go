@@ -39,7 +39,7 @@ func (s *Restorer) Survey(ctx context.Context, st *state.State, volumes []exposu
 	eachVolume(func(i int, name string) {
 		volumes[i].Repositories, volumes[i].HasFiles = repositories, s.hasUnsavedFiles(ctx, st, c, name)
 		newest, _ := c.newest(name) // the ranking reports a volume without a backup
-		volumes[i].Mismatched = mismatch(st, name, newest[name]) != ""
+		volumes[i].Mismatched = c.mismatch(st, name, newest[name]) != ""
 	})
 }
 

@@ -58,7 +58,7 @@ func (o *owner) copyStack(renames bool) {
 	acknowledged := o.dbs.current(from.volume())
 	o.backUp(from)
 	c := o.claim(to, promise{})
-	out := o.muster("backup restore --yes --to %s %s", to.name, from.name)
+	out := o.muster("backup restore --yes --removed=false --to %s %s", to.name, from.name)
 	if from.wasDamaged && strings.Contains(out.Err, "doubtful") {
 		o.reach(choiceRequested)
 		return

@@ -110,11 +110,7 @@ func Decide(st *state.State, c Case) (*Plan, error) {
 	if c.Isolated && st.Cluster().GetBackups() != nil {
 		p.add(state.PutBackupSpec(nil))
 	}
-	if c.Isolated { // a copy would raise false alarms, and its heartbeats would hide an outage of the original
-		for r := range state.Receivers(st) {
-			p.add(state.DeleteReceiver(r.GetSpec().GetName()))
-		}
-	}
+	p.planReceivers()
 	if c.Rehearsal != nil || c.Isolated && feature.CertificateOrders.In(st.Cluster()) {
 		p.add(stopOrders(st.Cluster()))
 		for host := range st.Secrets().GetPublishedHosts() { // otherwise the copy would remove their records

@@ -65,3 +65,36 @@ func TestHeartbeatsStopWithTheClusterDespiteAnIsolatedCopy(t *testing.T) {
 		c.Restart(m1)
 	})
 }
+
+// The backup records the finding as sent, but the receiver has got its end since.
+func TestRestoredClusterRepeatsOpenFindings(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 2}, func(ctx context.Context, c *cluster.Cluster) {
+		c.WorkDir = c.T().TempDir()
+		o, w1, w2 := scenario.Operator{Cluster: c}, c.Nodes["w1"], c.Nodes["w2"]
+		hook := scenario.ServeWebhook(c, "i1")
+		defer hook.Close()
+		expect := func(message string, want int) {
+			c.T().Helper()
+			if got := hook.Count(message); got != want {
+				c.T().Errorf("received %q %d times, want %d: %s", message, got, want, hook.Text())
+			}
+		}
+		scenario.RunOnM1(ctx, c, "notify add ops --format slack --url "+hook.URL, "swarm backup keygen key")
+		c.Crash(w1)
+		c.Crash(w2)
+		time.Sleep(time.Minute)
+		scenario.RunOnM1(ctx, c, "swarm backup -R key.pub cluster.age")
+		c.Restart(w1)
+		time.Sleep(time.Minute)
+		expect("ENDED node w1", 1)
+
+		c.PowerOff(c.Nodes["m1"])
+		c.Crash(w1)
+		o.RunWithInput("i2", "", "swarm restore --yes -i key cluster.age", 0, "")
+		c.Restart(w2)
+		time.Sleep(5 * time.Minute)
+		expect("ERROR node w1", 2)
+		expect("ENDED node w1", 1)
+		expect("ENDED node w2", 1)
+	})
+}

@@ -192,6 +192,8 @@ type notification struct {
 	Subject                    struct{ Name string }
 	StartedAt                  time.Time `json:"started_at"`
 	EndedAt                    time.Time `json:"ended_at"`
+	// isLost is true for a start that the cluster has lost in a restore of an earlier backup.
+	isLost bool
 }
 
 // inbox is a receiver of notifications.
@@ -202,6 +204,8 @@ type inbox struct {
 	mu        sync.Mutex
 	received  []notification
 	unchecked []notification // ends
+	// beforeRestore counts the notifications from before the last restore of the cluster.
+	beforeRestore int
 }
 
 // newInbox listens on a host outside the cluster.
@@ -231,6 +235,23 @@ func (in *inbox) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if n.Status == "ended" {
 			in.unchecked = append(in.unchecked, n)
 		}
+	}
+}
+
+func (in *inbox) count() int {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.received)
+}
+
+// recordRestore records the loss of the cluster's state since the inbox had a number of notifications. The restored
+// cluster cannot end a finding that has started since, and must send it again if it is present.
+func (in *inbox) recordRestore(atBackup int) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.beforeRestore = len(in.received)
+	for i := atBackup; i < len(in.received); i++ {
+		in.received[i].isLost = in.received[i].Status == "started"
 	}
 }
 
@@ -270,7 +291,13 @@ func (in *inbox) compare(list findings) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	open, starts := make(map[string]string), make(map[string]int)
-	for _, n := range in.received {
+	for i, n := range in.received {
+		if i == in.beforeRestore {
+			clear(starts) // a repeated start is not a return
+		}
+		if n.isLost {
+			continue
+		}
 		if delete(open, n.ID); n.Status == "started" {
 			open[n.ID] = n.Code + " of " + n.Subject.Name
 			starts[n.ID]++
@@ -278,7 +305,7 @@ func (in *inbox) compare(list findings) error {
 	}
 	var announced []string
 	for id, name := range open {
-		if announced = append(announced, name); len(list) == 0 && starts[id] == 1 {
+		if announced = append(announced, name); len(list) == 0 && starts[id] <= 1 {
 			return violation(errNotSent, "the end of %s was not sent", name)
 		}
 	}

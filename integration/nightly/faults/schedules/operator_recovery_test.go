@@ -19,6 +19,7 @@ func canRestoreOlder(o *operator) bool { return len(o.managers) == 1 && canArm(o
 func (o *operator) restoreOlder() {
 	o.data.names++
 	from, file := o.db.node(), fmt.Sprintf("older-%d.age", o.data.names)
+	notifications := o.inbox.count()
 	o.must("swarm backup -R key.pub %s", file)
 	if o.rand.IntN(2) == 0 {
 		o.failOverAfter(func(h *host) { o.takeAway(h, poweredOff) })
@@ -31,7 +32,7 @@ func (o *operator) restoreOlder() {
 	if o.rand.IntN(2) == 0 {
 		o.takeAway(o.db.node(), daemonDown)
 	}
-	o.replaceManager(file)
+	o.replaceManager(file, notifications)
 	for _, i := range o.rand.Perm(len(o.workers)) {
 		if h := o.workers[i]; h.isAway() {
 			time.Sleep(upTo(o.rand, 2*heartbeatPeriod))
@@ -42,12 +43,14 @@ func (o *operator) restoreOlder() {
 	o.await(o.checkNodes)
 }
 
-// replaceManager destroys the only manager's disk, and restores a backup on its host.
-func (o *operator) replaceManager(file string) {
+// replaceManager destroys the only manager's disk, and restores a backup on its host. notifications is the
+// inbox's count at that backup.
+func (o *operator) replaceManager(file string, notifications int) {
 	m := o.managers[0]
 	o.events.stop()
 	o.takeAway(m, poweredOff)
 	m.Wipe()
+	o.inbox.recordRestore(notifications)
 	o.reconnect(m)
 	o.must("swarm restore --yes -i key %s", file)
 	status, err := m.Local().GetStatus(o.ctx, &nodepb.GetStatusRequest{})

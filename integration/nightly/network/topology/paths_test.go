@@ -92,7 +92,7 @@ func TestTopologyNamesBrokenPaths(t *testing.T) {
 	c.Join(c.Nodes[1], "worker")
 	c.Join(c.Nodes[2], "worker")
 	story.HostShell(t, &c.Nodes[1].Namespace, "ip route add blackhole "+c.Nodes[2].Addr.String())
-	c.awaitStatus("there is no route", c.Nodes[1:3]...)
+	c.awaitStatus("neither UDP port 4789 nor TCP port 2377 responds", c.Nodes[1:3]...)
 	c.awaitStatus("<>", first)
 
 	home.MustMuster("swarm", "join", "--skip-path-check", "--token", first.MustMuster("swarm", "join-token", "-q", "worker"), first.Addr.String())

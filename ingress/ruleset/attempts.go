@@ -14,7 +14,7 @@ import (
 // HoldAttempts returns a table that drops the connection attempts that are routed through the given tunnel addresses,
 // which must be of its family. Each address expires after the timeout. See "Stale nodes" in ingress/DESIGN.md.
 func HoldAttempts(fam nftables.TableFamily, tunnels []netip.Addr, timeout time.Duration) *Table {
-	const set, syn = "tunnels", 1 << 1
+	const set = "tunnels"
 	f := familyOf(fam)
 	spec := nftables.Set{Name: set, KeyType: f.addrType, KeyByteOrder: binaryutil.BigEndian, HasTimeout: true, Timeout: timeout}
 	chain := &Chain{Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPostrouting, Priority: nftables.ChainPriorityFilter, Rules: []Rule{

@@ -72,7 +72,6 @@ func NewCalls(fam nftables.TableFamily, tasks string) *Table {
 // TCP options. It may lose either mark on the way: NAT changes ports, and iptables' TCPMSS adds an option. A client
 // sends at least the MSS option.
 func clientSYN() []expr.Any {
-	const syn, ack = 1 << 1, 1 << 4
 	const headerLengthAt, withOptions = 12, 6 << 4
 	return append(tcpFlags(syn|ack, syn),
 		&expr.Payload{DestRegister: reg(0), Base: expr.PayloadBaseTransportHeader, Len: 2},

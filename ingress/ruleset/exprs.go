@@ -87,6 +87,9 @@ func toTransport(proto byte, port uint16) []expr.Any {
 // tcpWithout matches TCP segments that have none of the flags set.
 func tcpWithout(flags byte) []expr.Any { return tcpFlags(flags, 0) }
 
+// Bits of the flags in a TCP header.
+const syn, ack = 1 << 1, 1 << 4
+
 // tcpFlags matches the TCP segments that have exactly the flags in set, among the flags in mask.
 func tcpFlags(mask, set byte) []expr.Any {
 	return append(l4proto(unix.IPPROTO_TCP),

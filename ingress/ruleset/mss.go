@@ -36,7 +36,6 @@ func clampOutbound(f family, n Names) (rules []Rule) {
 // clampToRoute lowers the MSS in the matching SYN segments to fit the MTU of their route. The peer would otherwise send
 // packets that are too large for the host's network, and many networks drop those without an ICMP error.
 func clampToRoute(f family, which []expr.Any) Rule {
-	const syn = 1 << 1
 	return rule(f.nft, "clamp MSS to route MTU", tcpFlags(syn, syn), which, []expr.Any{
 		&expr.Rt{Key: expr.RtTCPMSS, Register: reg(0)},
 		&expr.Byteorder{Op: expr.ByteorderHton, SourceRegister: reg(0), DestRegister: reg(0), Len: 2, Size: 2},

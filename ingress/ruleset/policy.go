@@ -48,7 +48,6 @@ func policyChain(f family) *Chain {
 // gone, so the kernel would treat the task's next packet as a new outbound connection. The rule identifies guarded
 // tasks through the set Callers, in which each guarded task is listed as its own caller.
 func resetRevoked(f family, n Names) Rule {
-	const syn = 1 << 1
 	proto := 2 * f.portReg
 	all := []expr.Any{&expr.Immediate{Register: reg(proto), Data: native(0)}, &expr.Immediate{Register: reg(proto + 1), Data: native(0)}}
 	one := []expr.Any{
@@ -65,7 +64,6 @@ func resetRevoked(f family, n Names) Rule {
 // allowed connection gets a TCP reset instead, because the client would otherwise hang for a long
 // time.
 func rejectProhibited(f family, purpose string, which ...expr.Any) []Rule {
-	const syn = 1 << 1
 	return []Rule{
 		rule(f.nft, purpose+", reset", tcpWithout(syn), which, counter(), []expr.Any{&expr.Reject{Type: tcpReset}}),
 		rule(f.nft, purpose, which, f.prohibit()),

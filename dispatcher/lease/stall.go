@@ -1,10 +1,14 @@
 package lease
 
-import "time"
+import (
+	"time"
+
+	"github.com/muster/muster/internal/wait"
+)
 
 const (
 	// TickPeriod is the longest interval at which the leader calls [Table.Tick].
-	TickPeriod = 250 * time.Millisecond
+	TickPeriod = wait.Tick
 	// leaderNodeLease is how long the leader's own worker may be silent before it counts as broken
 	// rather than delayed.
 	leaderNodeLease = 30 * time.Second

@@ -49,38 +49,50 @@ func (p *project) sourceOfBind(bind value) string {
 	return s.Name
 }
 
-// The warnings about uploads that a file mounts writable. Each takes a list of paths.
+// uploadWrites is what becomes of a container's writes to an upload.
+type uploadWrites int
+
 const (
-	readOnlyUploads = "the nodes get a read-only copy of %s; add :ro, or, to allow writes to a path, " +
-		"list it in x-muster.data to keep them, or in x-muster.upload to discard them"
-	writableUploads = "each container gets its own copy of %s, and loses its writes when it restarts; " +
-		"to keep them, list the path in x-muster.data; if the container does not write to it, add :ro"
-	earlyUploads = `the nodes get a read-only copy of %s; add :ro, or, for a writable copy, upgrade all nodes, ` +
-		`run "muster swarm upgrade --finalize", and deploy again`
+	// noWrites is for a bind that the file declares read-only.
+	noWrites uploadWrites = iota
+	refusedWrites
+	// refusedUntilUpgrade is for a cluster whose state format has no writable copies.
+	refusedUntilUpgrade
+	discardedWrites
 )
 
-// allowWrites makes the upload of a writable bind writable, if losing the writes probably does no harm. It returns the
-// format of the warning about the writes.
-func allowWrites(p *project, ref *clusterpb.FileReference, upload layout.Upload) (warning string) {
+// writeWarnings has the format of each warning, which takes a list of paths.
+var writeWarnings = map[uploadWrites]string{
+	refusedWrites: "the nodes get a read-only copy of %s; add :ro, or, to allow writes to a path, " +
+		"list it in x-muster.data to keep them, or in x-muster.upload to discard them",
+	refusedUntilUpgrade: `the nodes get a read-only copy of %s; add :ro, or, for a writable copy, upgrade all nodes, ` +
+		`run "muster swarm upgrade --finalize", and deploy again`,
+	discardedWrites: "each container gets its own copy of %s, and loses its writes when it restarts; " +
+		"to keep them, list the path in x-muster.data; if the container does not write to it, add :ro",
+}
+
+// decideWrites allows the writes to an upload if losing them probably does no harm.
+func decideWrites(p *project, bind value, upload layout.Upload) uploadWrites {
 	switch {
+	case mountPoint(bind).GetReadOnly():
+		return noWrites
 	case !upload.Listed && !upload.HasTemplate:
-		return readOnlyUploads
+		return refusedWrites
 	case p.deploy.Deployed(p.name).ReadOnlyUploads:
-		return earlyUploads
+		return refusedUntilUpgrade
 	}
-	ref.Writable = true
-	return writableUploads
+	return discardedWrites
 }
 
 // warnOfUploads adds each warning once, with all of its paths.
 func warnOfUploads(p *project) {
-	for format, binds := range p.uploadWarnings {
+	for writes, binds := range p.uploadWarnings {
 		var paths []string
 		for _, v := range binds {
 			paths = append(paths, projectvolume.Display(layout.Path(p.sourceOfBind(v))))
 		}
 		slices.Sort(paths)
-		slices.MinFunc(binds, model.Value.Compare).Warnf(format, strings.Join(slices.Compact(paths), ", "))
+		slices.MinFunc(binds, model.Value.Compare).Warnf(writeWarnings[writes], strings.Join(slices.Compact(paths), ", "))
 	}
 }
 
@@ -120,25 +132,24 @@ func copyBind(p *project, v value) *clusterpb.FileReference {
 			Content: upload.Tree,
 		}
 	}
-	var writeWarning string
-	if !mountPoint(v).GetReadOnly() {
-		writeWarning = allowWrites(p, ref, upload)
-	}
-	reportUpload(p, v, upload, writeWarning)
+	writes := decideWrites(p, v, upload)
+	ref.Writable = writes == discardedWrites
+	reportUpload(p, v, upload, writes)
 	return ref
 }
 
 // reportUpload reports the most important way in which a copy differs from the bind mount that the file specifies. It
 // always reports lost writes, because the application gets no error for them.
-func reportUpload(p *project, v value, upload layout.Upload, writeWarning string) {
-	if upload.Database != "" && !mountPoint(v).GetReadOnly() {
+func reportUpload(p *project, v value, upload layout.Upload, writes uploadWrites) {
+	if upload.Database != "" && writes != noWrites {
 		v.Errorf("%s contains the database file %s, but writes to its copies on the nodes are not kept; add :ro, or list the database's directory in x-muster.data",
 			p.sourceOfBind(v), upload.Database)
 		return
 	}
 	hasWarned := warnOfContent(p, v, upload)
-	if writeWarning == writableUploads || writeWarning != "" && !hasWarned {
-		p.uploadWarnings[writeWarning] = append(p.uploadWarnings[writeWarning], v)
+	isOnlyDifference := writes != noWrites && !hasWarned
+	if writes == discardedWrites || isOnlyDifference {
+		p.uploadWarnings[writes] = append(p.uploadWarnings[writes], v)
 	}
 }
 

@@ -40,7 +40,7 @@ type project struct {
 	// trees holds the configs created from project binds, by name.
 	trees map[string]*clusterpb.DeclaredFile
 	// uploadWarnings holds the binds to which each warning about uploads applies.
-	uploadWarnings map[string][]value
+	uploadWarnings map[uploadWrites][]value
 	// deploy is nil unless a command deploys the result.
 	deploy *projectvolume.Deploy
 	// layout is set if the files have project binds, unless bindHost or isolated is set.
@@ -62,7 +62,7 @@ func newProject(m *model.Model, o Options) *project {
 		Model: m, name: o.Name, bindHost: o.BindHost, isolated: o.Isolated, literalEnv: make(map[string]bool), declarations: make(map[string]value),
 		workloads: make(map[string]value), awaited: make(map[string]bool), trees: make(map[string]*clusterpb.DeclaredFile),
 		dataVolumes: make(map[string]*projectvolume.Volume), absolute: make(map[string]*absoluteSource),
-		uploadWarnings: make(map[string][]value),
+		uploadWarnings: make(map[uploadWrites][]value),
 	}
 }
 

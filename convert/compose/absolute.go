@@ -2,6 +2,7 @@ package compose
 
 import (
 	"cmp"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -113,21 +114,18 @@ func (p *project) isUnlistedSocket(s *absoluteSource) bool {
 	return enginesocket.IsDockerPath(s.Host) && listedAction(p, s.Host) == nil
 }
 
-// warnOfKeptSockets reports each mount of Docker's socket that a setting for host paths exempts from the replacement.
-func warnOfKeptSockets(p *project, hosts projectvolume.Hosts) {
-	cause := "bind.create_host_path"
-	if p.bindHost {
-		cause = "--bind host"
+// keepAbsoluteBinds applies --bind host. Only Docker's socket still needs a decision, for its warning.
+func keepAbsoluteBinds(p *project) {
+	maps.DeleteFunc(p.absolute, func(_ string, s *absoluteSource) bool { return !p.isUnlistedSocket(s) })
+	for _, s := range p.absolute {
+		s.keep("--bind host")
 	}
-	for _, s := range sortedValues(p.absolute) {
-		isExempt := p.bindHost || s.Chosen != nil
-		if !isExempt || !p.isUnlistedSocket(s) {
-			continue
-		}
-		if warning := hostpath.KeptSocketWarning(&s.Source, hosts, cause); warning != "" {
-			s.binds[0].Warnf("%s", warning)
-		}
-	}
+}
+
+// keep makes a source a host path because of a setting that is not a list of x-muster.
+func (s *absoluteSource) keep(setting string) {
+	s.Chosen = new(hostpath.Keep)
+	s.KeptBy = setting
 }
 
 // decideAbsoluteBinds decides for each absolute source whether it stays a path of the nodes.
@@ -168,7 +166,7 @@ func addAbsoluteBind(p *project, workload, v value) {
 	switch create := v.Get("bind", "create_host_path"); {
 	case !create.IsSet() || s.Chosen != nil:
 	case get(create, flags.Bool):
-		s.Chosen = new(hostpath.Keep)
+		s.keep("bind.create_host_path")
 	default:
 		s.MustExist = true
 	}

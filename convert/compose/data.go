@@ -51,9 +51,12 @@ func planBinds(p *project) {
 		planLayout(p)
 	}
 	keepHostPaths(p)
-	warnOfKeptSockets(p, hosts)
+	if p.bindHost { // possibly selected by keepHostPaths
+		keepAbsoluteBinds(p)
+		decideAbsoluteBinds(p, hosts)
+	}
+	reportAbsoluteBinds(p)
 	if !p.bindHost {
-		reportAbsoluteBinds(p)
 		for _, workload := range p.Workloads() {
 			checkDataMounts(p, workload)
 		}

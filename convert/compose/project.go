@@ -45,7 +45,8 @@ type project struct {
 	deploy *projectvolume.Deploy
 	// layout is set if the files have project binds, unless bindHost or isolated is set.
 	layout *layout.Layout
-	// absolute holds the other sources of binds by their expanded path. It is empty if bindHost or isolated was specified.
+	// absolute holds the other sources of binds by their expanded path. With bindHost, it has only Docker's socket, and
+	// with isolated, it is empty.
 	absolute map[string]*absoluteSource
 	// dataVolumes holds the volumes that project binds mount, by name.
 	dataVolumes map[string]*projectvolume.Volume

@@ -47,6 +47,8 @@ type Source struct {
 	// Chosen is set if the files select Keep or Convert. MustExist is true for "create_host_path: false".
 	Chosen    *Action
 	MustExist bool
+	// KeptBy is the setting that selects Keep, unless it is a list of x-muster.
+	KeptBy string
 	// IsBound is true if the stack mounts Host. Replaces describes other content that it mounts at one of the targets.
 	IsBound  bool
 	Replaces string
@@ -114,6 +116,8 @@ func (q query) decide() Decision {
 	switch {
 	case q.Chosen != nil && *q.Chosen == Convert && isInterface(q.Host):
 		return Decision{Action: Reject, Message: q.Name + " is a socket or an interface of the kernel: remove it from x-muster.data and x-muster.upload"}
+	case q.KeptBy != "" && enginesocket.IsDockerPath(q.Host):
+		return q.exemptDockerSocket(eligible)
 	case q.Chosen != nil:
 		return Decision{Action: *q.Chosen}
 	case q.IsReplacedSocket, enginesocket.IsDockerPath(q.Host) && eligible.isAbsent():

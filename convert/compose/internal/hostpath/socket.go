@@ -55,19 +55,19 @@ func (q query) keepDockerSocket(eligible survey) Decision {
 	return q.warnOfFoundSocket(eligible)
 }
 
-func (s *Source) warnOfFoundSocket(eligible survey) Decision {
-	return s.warn(Keep, "exists on %s, and may be Docker's%s; to keep it without this warning, list it in x-muster.host", nodes(eligible.found), socketRemedy)
+func (q query) warnOfFoundSocket(eligible survey) Decision {
+	return q.warn(Keep, "exists on %s, and may be Docker's%s; to keep it without this warning, list it in x-muster.host", nodes(eligible.found), socketRemedy)
 }
 
-// KeptSocketWarning returns the warning for Docker's socket if the setting cause prevents its replacement, or "".
-func KeptSocketWarning(s *Source, hosts project.Hosts, cause string) string {
-	switch eligible := (query{Source: s, hosts: hosts}).survey(s.Mounts...); {
-	case s.IsReplacedSocket:
-		return s.warn(Keep, "is no longer replaced by muster's socket, because of %s%s", cause, socketRemedy).Message
+// exemptDockerSocket warns, because a setting that is meant for data also prevents the replacement.
+func (q query) exemptDockerSocket(eligible survey) Decision {
+	switch {
+	case q.IsReplacedSocket:
+		return q.warn(Keep, "is no longer replaced by muster's socket, because of %s%s", q.KeptBy, socketRemedy)
 	case len(eligible.found) > 0:
-		return s.warnOfFoundSocket(eligible).Message
+		return q.warnOfFoundSocket(eligible)
 	case len(eligible.missing) > 0:
-		return s.warn(Keep, "does not exist on %s, and is not replaced because of %s%s", nodes(eligible.missing), cause, socketRemedy).Message
+		return q.warn(Keep, "does not exist on %s, and is not replaced because of %s%s", nodes(eligible.missing), q.KeptBy, socketRemedy)
 	}
-	return ""
+	return Decision{}
 }

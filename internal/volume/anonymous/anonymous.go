@@ -29,8 +29,12 @@ func Is(m *clusterpb.Mount) bool {
 // index is the number under which a node stores the mount, so it must be the same in every release. It therefore counts
 // a volume that a secret or config replaces, which earlier releases mounted.
 func Numbered(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*clusterpb.Mount {
+	return numbered(c, pod.Resolved(images, c.GetImage()).GetVolumes())
+}
+
+func numbered(c *clusterpb.ContainerSpec, imageVolumes []string) []*clusterpb.Mount {
 	mounts := slices.Clone(c.GetMounts())
-	for _, at := range pod.Resolved(images, c.GetImage()).GetVolumes() {
+	for _, at := range imageVolumes {
 		if !spec.Covers(c.GetMounts(), at) {
 			source := &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{}}
 			mounts = append(mounts, &clusterpb.Mount{Target: at, Source: source})
@@ -41,7 +45,12 @@ func Numbered(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*
 
 // Mounts is like [Numbered], but has nil for each volume that a secret or config replaces.
 func Mounts(c *clusterpb.ContainerSpec, images []*clusterpb.ResolvedImage) []*clusterpb.Mount {
-	mounts := Numbered(c, images)
+	return MountsWith(c, pod.Resolved(images, c.GetImage()).GetVolumes())
+}
+
+// MountsWith is like [Mounts], for a caller that has read the volumes' paths from the image.
+func MountsWith(c *clusterpb.ContainerSpec, imageVolumes []string) []*clusterpb.Mount {
+	mounts := numbered(c, imageVolumes)
 	for n := len(c.GetMounts()); n < len(mounts); n++ {
 		if spec.ReplacesImageVolume(c, mounts[n].GetTarget()) {
 			mounts[n] = nil

@@ -19,6 +19,7 @@ import (
 
 	"github.com/muster/muster/internal/host/enginesocket"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/anonymous"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	imageref "github.com/muster/muster/proto/image"
 	"github.com/muster/muster/proto/pod"
@@ -178,24 +179,21 @@ func rootPropagation(of string) string {
 
 // withImageVolumes adds an anonymous volume for each volume that the image declares, as Docker does. It
 // skips a path if the service has a mount at or above it, because that mount already stores the
-// data, or if the volume would hide a secret or config. In the second case the volume still takes a number, because
-// earlier releases mounted it, and a task that restarts after an upgrade must find its other volumes.
+// data, or if the volume would hide a secret or config.
 func (x *Executor) withImageVolumes(ctx context.Context, t *clusterpb.Task, list []resolvedMount, img *images.Image) ([]resolvedMount, error) {
 	own := &clusterpb.ContainerSpec{Files: pod.Main(t.GetSpec()).GetFiles()}
 	for _, m := range list {
 		own.Mounts = append(own.Mounts, m.Mount)
 	}
-	uncovered := slices.DeleteFunc(imageref.Volumes(img.Config.Volumes), func(p string) bool { return spec.Covers(own.GetMounts(), p) })
-	for i, p := range uncovered {
-		if spec.ReplacesImageVolume(own, p) {
+	for n, m := range anonymous.MountsWith(own, imageref.Volumes(img.Config.Volumes)) {
+		if n < len(own.GetMounts()) || m == nil {
 			continue
 		}
-		v, n := &clusterpb.VolumeMount{}, len(own.GetMounts())+i
-		at, err := x.cfg.Volumes.Volume(ctx, t.GetId(), n, v)
+		at, err := x.cfg.Volumes.Volume(ctx, t.GetId(), n, m.GetVolume())
 		if err != nil {
-			return nil, fmt.Errorf("volume %s of the image: %w", text.Quote(p), err)
+			return nil, fmt.Errorf("volume %s of the image: %w", text.Quote(m.GetTarget()), err)
 		}
-		list = append(list, resolvedMount{Mount: &clusterpb.Mount{Target: p, Source: &clusterpb.Mount_Volume{Volume: v}}, at: at, number: n, declared: true})
+		list = append(list, resolvedMount{Mount: m, at: at, number: n, declared: true})
 	}
 	return list, nil
 }

@@ -146,7 +146,7 @@ func New(cfg Config) (*Manager, error) {
 		Log:    cfg.Log.With("part", "dispatcher"),
 
 		LastLeader: func() time.Time { return raftstore.StatsOf(cfg.Store).LastLeader },
-		LastQuorum: func() time.Time { return raftstore.LastQuorum(cfg.Store) },
+		LastQuorum: func() time.Time { return raftstore.StatsOf(cfg.Store).LastQuorum },
 	})
 	m.broker = logbroker.New(logbroker.Config{Store: cfg.Store, Nodes: m.dispatcher, Log: cfg.Log.With("part", "logs")})
 	m.autoscaler = autoscale.New(autoscale.Config{Store: cfg.Store, Node: cfg.Node, Connect: cfg.Connect, Log: cfg.Log.With("part", "autoscale")})

@@ -51,9 +51,6 @@ func StatsOf(s *Store) Stats {
 	}
 }
 
-// LastQuorum returns [Stats.LastQuorum] without computing the other statistics.
-func LastQuorum(s *Store) time.Time { return s.lastQuorum() }
-
 // proposals measures a member's proposals.
 type proposals struct {
 	pending atomic.Int64

@@ -9,7 +9,10 @@ import (
 
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/wait"
+	volumeapi "github.com/muster/muster/manager/api/volume"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -35,13 +38,23 @@ type subject struct {
 	location string
 }
 
-// subjectsOf returns the subjects among the series of a set.
-func subjectsOf(st *state.State, set *clusterpb.BackupSet, protection *clusterpb.VolumeProtection) (subjects []subject) {
+// currentSeries returns the series of the current copies of a set's volume.
+func currentSeries(st *state.State, set *clusterpb.BackupSet) (current []*clusterpb.BackupSeries) {
 	if v, _ := st.Volume(set.GetName()); v.GetRemoved() {
 		return nil
 	}
 	for _, c := range state.VolumeCopies(st, set.GetName()) {
-		if series := state.BackupSeriesOf(set, c); series.GetStatus().GetLastSuccess() != nil {
+		if series := state.BackupSeriesOf(set, c); series != nil {
+			current = append(current, series)
+		}
+	}
+	return current
+}
+
+// subjectsOf returns the subjects among the series of a set.
+func subjectsOf(st *state.State, set *clusterpb.BackupSet, protection *clusterpb.VolumeProtection) (subjects []subject) {
+	for _, series := range currentSeries(st, set) {
+		if series.GetStatus().GetLastSuccess() != nil {
 			subjects = append(subjects, subject{set.GetName(), series, protection, set.GetLocation()})
 		}
 	}
@@ -91,6 +104,17 @@ func (s subject) due() (_ time.Time, ok bool) {
 		return last.GetAt().AsTime().Add(failedPeriod), true
 	}
 	return last.GetAt().AsTime().Add(period), true
+}
+
+// awaitsRestore reports whether a restore has yet to bring back the volume, or an image of the tested service.
+func (s subject) awaitsRestore(st *state.State) bool {
+	if v, _ := st.Volume(s.name); volume.Restoring(v) { // a recovered state may have an outdated test
+		return true
+	}
+	return slices.ContainsFunc(st.Secrets().GetDataRestore().GetImages(), func(i *clusterpb.NodeImage) bool {
+		svc, _, _ := volumeapi.TestedService(st, s.name, s.policy.GetBackupTestService(), s.home(st)) // the test reports the error
+		return pod.ReferenceTo(i, svc.GetSpec().GetTask(), svc.GetImages()) != ""
+	})
 }
 
 // record adds a test that has ended to a status. A test that could not run leaves the last verdict.

@@ -7,10 +7,13 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/manager/api/apitest"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/logdriver"
 	"github.com/muster/muster/proto/network"
 	"github.com/muster/muster/proto/pod"
+	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/raftstore/state"
 )
 
 func TestDue(t *testing.T) {
@@ -43,6 +46,25 @@ func TestDue(t *testing.T) {
 		}, policy, ""}
 		if got, ok := s.due(); !got.Equal(c.want) || ok == c.never {
 			t.Errorf("%s: due at %s, %t; want %s", name, got, ok, c.want)
+		}
+	}
+}
+
+func TestScheduledTestAwaitsTheImageOfItsService(t *testing.T) {
+	const own, other = "sha256:aa", "sha256:bb"
+	mount := &clusterpb.Mount{Target: "/d", Source: &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: "data"}}}}
+	cluster := state.CreateCluster(&raftpb.CreateCluster{Id: "c1", Spec: &clusterpb.ClusterSpec{}})
+	store := apitest.New(t, cluster, state.PutService(&raftpb.PutService{
+		Id: "s1", Images: []*clusterpb.ResolvedImage{{Image: "db", Pinned: "db@" + own}},
+		Spec: &clusterpb.ServiceSpec{
+			Name: "db", Mode: &clusterpb.ServiceSpec_Replicated{Replicated: &clusterpb.ReplicatedMode{Replicas: 1}},
+			Task: &clusterpb.TaskSpec{Containers: []*clusterpb.ContainerSpec{{Image: "db", Mounts: []*clusterpb.Mount{mount}}}},
+		},
+	}))
+	for digest, want := range map[string]bool{own: true, other: false} {
+		store.Commit(state.SetDataRestore(&clusterpb.DataRestore{Images: []*clusterpb.NodeImage{{Digest: digest}}}))
+		if got := (subject{name: "data"}).awaitsRestore(store.State()); got != want {
+			t.Errorf("while image %s is restored, the test waits: %t, want %t", digest, got, want)
 		}
 	}
 }

@@ -142,8 +142,9 @@ func (s subject) targets(st *state.State, task *clusterpb.Task, capture map[stri
 	for _, name := range append([]string{s.name}, others...) {
 		b := capture[name]
 		set, _ := state.BackupSet(st, name)
-		// The backup of an earlier volume with that name may belong to another team.
-		if !slices.ContainsFunc(subjectsOf(st, set, nil), func(own subject) bool { return own.series.GetId() == b.GetSeries() }) {
+		// The backup of an earlier volume with that name may belong to another team. The series need not have recorded
+		// the backup yet, because the results of a group are recorded one by one.
+		if !slices.ContainsFunc(currentSeries(st, set), func(own *clusterpb.BackupSeries) bool { return own.GetId() == b.GetSeries() }) {
 			return nil, errtext.Preconditionf(`volume %s was replaced after the backup: run "muster volume backups create %s"`, name, s.name)
 		}
 		repo, err := repository.Of(st, st.Cluster().GetBackups().GetSpec(), name)

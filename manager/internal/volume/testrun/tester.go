@@ -25,8 +25,8 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/event"
 	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/lifecycle"
 	nodepb "github.com/muster/muster/proto/node/v1"
-	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -55,7 +55,7 @@ type Tester struct {
 
 // New returns a tester that starts no scheduled test until Lead is called.
 func New(cfg Config) *Tester {
-	inputs := []state.Kind{state.KindCluster, state.KindBackupSet, state.KindVolume, state.KindNode, state.KindService}
+	inputs := []state.Kind{state.KindCluster, state.KindSecrets, state.KindBackupSet, state.KindVolume, state.KindNode, state.KindService}
 	return &Tester{cfg: cfg, runner: job.NewRunner(cfg.Store, cfg.Log, inputs...), slots: job.NewLimit(), nodes: &repository.Client{Dial: cfg.Node}}
 }
 
@@ -87,9 +87,12 @@ func (s *Tester) plan(st *state.State) (jobs []job.Job, _ time.Duration) {
 			}
 		}
 	}
+	// The leader's node lists the backups. After a recovery, that node has no address until it connects.
+	if self, _ := st.Node(s.cfg.Store.ID()); !lifecycle.Connected(self) {
+		return jobs, 0
+	}
 	for _, sub := range allSubjects(st) {
-		v, _ := st.Volume(sub.name)
-		if due, ok := sub.due(); ok && !volume.Restoring(v) { // a recovered state may have an outdated test
+		if due, ok := sub.due(); ok && !sub.awaitsRestore(st) {
 			jobs = append(jobs, job.Job{Queue: "test", Due: due, Run: func(ctx context.Context) error { return s.testIfDue(ctx, sub) }})
 		}
 	}

@@ -69,6 +69,8 @@ type Config struct {
 	Grantors standby.Grantors
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
+	// BeforeStackRemoval is called with the state in which a stack is about to be removed; may be nil.
+	BeforeStackRemoval func(ctx context.Context, st *state.State, name string) error
 }
 
 // API has a server for each resource type.
@@ -103,7 +105,10 @@ func New(c Config) *API {
 
 		autoscale: &autoscale.Server{Store: c.Store, Status: c.Autoscaling},
 	}
-	a.stack = &stack.Server{Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners, Findings: c.Findings}
+	a.stack = &stack.Server{
+		Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners, Findings: c.Findings,
+		BeforeRemove: c.BeforeStackRemoval,
+	}
 	return a
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/raftstore/state"
 )
 
 // backUpWithoutServices removes the services of shop, and then backs up its volumes, which contain "last".
@@ -128,5 +129,40 @@ volumes: {data: {}, files: {}}
 		o.muster("backup restore --lost -y shop", 1, "volume shop_files is lost.*muster backup restore --lost shop_files")
 		o.do("backup restore --lost -y shop_files")
 		o.muster("backup restore --lost -y shop", 0, "No volume of shop is lost")
+	})
+}
+
+func TestBackupOfARemovedStackHasItsLastDeploy(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.deployShop("shop", "second")
+		o.do("stack rm shop")
+		o.StopGracefully(o.Nodes["m1"])
+		o.Restart(o.Nodes["m1"])
+		time.Sleep(time.Minute)
+		o.backUpShop("shop", "last")
+		o.do("volume backups create shop_log")
+		time.Sleep(time.Second)
+		for set := range state.BackupSets(o.State()) {
+			if set.GetRemovedApplication() != nil {
+				t.Errorf("after a backup of %s, the state still has the definition", set.GetName())
+			}
+		}
+		o.backUpShop("shop", "last") // these backups refer to the previous ones
+		o.do("volume backups create shop_log")
+		o.removeShop("shop")
+		o.do("backup restore -y shop")
+		o.expectPassword("shop", "second")
+		o.expectContent("w1", "last", volumesOfShop("shop")...)
+	})
+}
+
+func TestPrintedCommandDeploysThePasswordOfARemovedStack(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.deployShop("shop", "second")
+		o.backUpWithoutServices()
+		backups := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))
+		o.deployShop("shop", "third")
+		o.do(o.advisedDeploy("backup restore -y shop_data "+backups[len(backups)-1], "shop_data") + " -y")
+		o.expectPassword("shop", "second")
 	})
 }

@@ -39,6 +39,8 @@ type Server struct {
 	Preview func(st *state.State, svc, next *clusterpb.Service) []*controlpb.PlannedSlot
 	// View returns a service for display.
 	View func(st *state.State, svc *clusterpb.Service) *controlpb.ServiceView
+	// BeforeRemove, if not nil, is called with the state in which a stack is about to be removed. Its error fails the call.
+	BeforeRemove func(ctx context.Context, st *state.State, name string) error
 }
 
 var _ controlpb.StackServiceServer = (*Server)(nil)

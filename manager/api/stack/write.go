@@ -108,6 +108,12 @@ func (s *Server) RemoveStack(ctx context.Context, r *controlpb.RemoveStackReques
 			resp.Removed, resp.Warnings = change.GetRetired(), warnings
 			return state.ChangeStack(change), err
 		},
+		Before: func(ctx context.Context, st *state.State, _ *raftpb.Change) error {
+			if s.BeforeRemove == nil {
+				return nil
+			}
+			return s.BeforeRemove(ctx, st, r.GetStack())
+		},
 		Answer: func(st *state.State, _ string) (*controlpb.RemoveStackResponse, error) {
 			resp.Warnings = append(resp.Warnings, s.heldVolumes(ctx, st, resp.GetRemoved())...)
 			return resp, nil

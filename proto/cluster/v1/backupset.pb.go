@@ -51,10 +51,12 @@ type BackupSet struct {
 	// or 0 while it is in use.
 	Images map[string]uint64 `protobuf:"bytes,11,rep,name=images,proto3" json:"images,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	// missing_id is the last recorded backup that has disappeared. missing_index is the log index of the discovery.
-	MissingId     string `protobuf:"bytes,40,opt,name=missing_id,json=missingId,proto3" json:"missing_id,omitempty"`
-	MissingIndex  uint64 `protobuf:"varint,41,opt,name=missing_index,json=missingIndex,proto3" json:"missing_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	MissingId    string `protobuf:"bytes,40,opt,name=missing_id,json=missingId,proto3" json:"missing_id,omitempty"`
+	MissingIndex uint64 `protobuf:"varint,41,opt,name=missing_index,json=missingIndex,proto3" json:"missing_index,omitempty"`
+	// removed_application is set from the removal of the volume's stack until the next backup.
+	RemovedApplication *RemovedApplication `protobuf:"bytes,50,opt,name=removed_application,json=removedApplication,proto3" json:"removed_application,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *BackupSet) Reset() {
@@ -178,6 +180,76 @@ func (x *BackupSet) GetMissingIndex() uint64 {
 	return 0
 }
 
+func (x *BackupSet) GetRemovedApplication() *RemovedApplication {
+	if x != nil {
+		return x.RemovedApplication
+	}
+	return nil
+}
+
+// RemovedApplication describes a stack that has changed after a volume's last backup, and was then removed.
+type RemovedApplication struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// record is the value of RepositoryBackup.application just before the removal. Its definition is encrypted.
+	Record map[string]string `protobuf:"bytes,1,rep,name=record,proto3" json:"record,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// at and index are the time and the log index of that record. It does not apply to a series that was added later.
+	At            *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=at,proto3" json:"at,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemovedApplication) Reset() {
+	*x = RemovedApplication{}
+	mi := &file_cluster_v1_backupset_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemovedApplication) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemovedApplication) ProtoMessage() {}
+
+func (x *RemovedApplication) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_v1_backupset_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemovedApplication.ProtoReflect.Descriptor instead.
+func (*RemovedApplication) Descriptor() ([]byte, []int) {
+	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RemovedApplication) GetRecord() map[string]string {
+	if x != nil {
+		return x.Record
+	}
+	return nil
+}
+
+func (x *RemovedApplication) GetAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.At
+	}
+	return nil
+}
+
+func (x *RemovedApplication) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 // BackupSeries describes the backups of one copy of a volume. It follows the copy when the volume is moved.
 type BackupSeries struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -206,7 +278,7 @@ type BackupSeries struct {
 
 func (x *BackupSeries) Reset() {
 	*x = BackupSeries{}
-	mi := &file_cluster_v1_backupset_proto_msgTypes[1]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -218,7 +290,7 @@ func (x *BackupSeries) String() string {
 func (*BackupSeries) ProtoMessage() {}
 
 func (x *BackupSeries) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backupset_proto_msgTypes[1]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -231,7 +303,7 @@ func (x *BackupSeries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupSeries.ProtoReflect.Descriptor instead.
 func (*BackupSeries) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{1}
+	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *BackupSeries) GetId() string {
@@ -337,7 +409,7 @@ type BackupDrop struct {
 
 func (x *BackupDrop) Reset() {
 	*x = BackupDrop{}
-	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -349,7 +421,7 @@ func (x *BackupDrop) String() string {
 func (*BackupDrop) ProtoMessage() {}
 
 func (x *BackupDrop) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backupset_proto_msgTypes[2]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -362,7 +434,7 @@ func (x *BackupDrop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDrop.ProtoReflect.Descriptor instead.
 func (*BackupDrop) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{2}
+	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *BackupDrop) GetBefore() *BackupAttempt {
@@ -393,7 +465,7 @@ type BackupStatus struct {
 
 func (x *BackupStatus) Reset() {
 	*x = BackupStatus{}
-	mi := &file_cluster_v1_backupset_proto_msgTypes[3]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +477,7 @@ func (x *BackupStatus) String() string {
 func (*BackupStatus) ProtoMessage() {}
 
 func (x *BackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_v1_backupset_proto_msgTypes[3]
+	mi := &file_cluster_v1_backupset_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +490,7 @@ func (x *BackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupStatus.ProtoReflect.Descriptor instead.
 func (*BackupStatus) Descriptor() ([]byte, []int) {
-	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{3}
+	return file_cluster_v1_backupset_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *BackupStatus) GetLastSuccess() *BackupAttempt {
@@ -447,7 +519,7 @@ var File_cluster_v1_backupset_proto protoreflect.FileDescriptor
 const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\n" +
 	"\x1acluster/v1/backupset.proto\x12\n" +
-	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdd\x04\n" +
+	"cluster.v1\x1a\x13call/v1/since.proto\x1a\x17cluster/v1/backup.proto\x1a\x1bcluster/v1/backuptest.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb4\x05\n" +
 	"\tBackupSet\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\x04R\aversion\x12\x1a\n" +
@@ -465,10 +537,18 @@ const file_cluster_v1_backupset_proto_rawDesc = "" +
 	"\x06images\x18\v \x03(\v2!.cluster.v1.BackupSet.ImagesEntryR\x06images\x12#\n" +
 	"\n" +
 	"missing_id\x18( \x01(\tB\x04\xe0\xf9\x18\x05R\tmissingId\x12)\n" +
-	"\rmissing_index\x18) \x01(\x04B\x04\xe0\xf9\x18\x05R\fmissingIndex\x1a9\n" +
+	"\rmissing_index\x18) \x01(\x04B\x04\xe0\xf9\x18\x05R\fmissingIndex\x12U\n" +
+	"\x13removed_application\x182 \x01(\v2\x1e.cluster.v1.RemovedApplicationB\x04\xe0\xf9\x18\aR\x12removedApplication\x1a9\n" +
 	"\vImagesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\x8c\x05\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xd5\x01\n" +
+	"\x12RemovedApplication\x12B\n" +
+	"\x06record\x18\x01 \x03(\v2*.cluster.v1.RemovedApplication.RecordEntryR\x06record\x12*\n" +
+	"\x02at\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x1a9\n" +
+	"\vRecordEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8c\x05\n" +
 	"\fBackupSeries\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
@@ -515,43 +595,48 @@ func file_cluster_v1_backupset_proto_rawDescGZIP() []byte {
 }
 
 var (
-	file_cluster_v1_backupset_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+	file_cluster_v1_backupset_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 	file_cluster_v1_backupset_proto_goTypes  = []any{
 		(*BackupSet)(nil),             // 0: cluster.v1.BackupSet
-		(*BackupSeries)(nil),          // 1: cluster.v1.BackupSeries
-		(*BackupDrop)(nil),            // 2: cluster.v1.BackupDrop
-		(*BackupStatus)(nil),          // 3: cluster.v1.BackupStatus
-		nil,                           // 4: cluster.v1.BackupSet.ImagesEntry
-		nil,                           // 5: cluster.v1.BackupSeries.LabelsEntry
-		(*timestamppb.Timestamp)(nil), // 6: google.protobuf.Timestamp
-		(*BackupTestStatus)(nil),      // 7: cluster.v1.BackupTestStatus
-		(*RetentionRecord)(nil),       // 8: cluster.v1.RetentionRecord
-		(*BackupAttempt)(nil),         // 9: cluster.v1.BackupAttempt
+		(*RemovedApplication)(nil),    // 1: cluster.v1.RemovedApplication
+		(*BackupSeries)(nil),          // 2: cluster.v1.BackupSeries
+		(*BackupDrop)(nil),            // 3: cluster.v1.BackupDrop
+		(*BackupStatus)(nil),          // 4: cluster.v1.BackupStatus
+		nil,                           // 5: cluster.v1.BackupSet.ImagesEntry
+		nil,                           // 6: cluster.v1.RemovedApplication.RecordEntry
+		nil,                           // 7: cluster.v1.BackupSeries.LabelsEntry
+		(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+		(*BackupTestStatus)(nil),      // 9: cluster.v1.BackupTestStatus
+		(*RetentionRecord)(nil),       // 10: cluster.v1.RetentionRecord
+		(*BackupAttempt)(nil),         // 11: cluster.v1.BackupAttempt
 	}
 )
 
 var file_cluster_v1_backupset_proto_depIdxs = []int32{
-	6,  // 0: cluster.v1.BackupSet.created_at:type_name -> google.protobuf.Timestamp
-	1,  // 1: cluster.v1.BackupSet.series:type_name -> cluster.v1.BackupSeries
-	3,  // 2: cluster.v1.BackupSet.check:type_name -> cluster.v1.BackupStatus
-	3,  // 3: cluster.v1.BackupSet.cleanup:type_name -> cluster.v1.BackupStatus
-	4,  // 4: cluster.v1.BackupSet.images:type_name -> cluster.v1.BackupSet.ImagesEntry
-	6,  // 5: cluster.v1.BackupSeries.created_at:type_name -> google.protobuf.Timestamp
-	5,  // 6: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
-	3,  // 7: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
-	2,  // 8: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
-	7,  // 9: cluster.v1.BackupSeries.test:type_name -> cluster.v1.BackupTestStatus
-	6,  // 10: cluster.v1.BackupSeries.accepted_at:type_name -> google.protobuf.Timestamp
-	8,  // 11: cluster.v1.BackupSeries.retention:type_name -> cluster.v1.RetentionRecord
-	9,  // 12: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
-	9,  // 13: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
-	9,  // 14: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
-	9,  // 15: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	8,  // 0: cluster.v1.BackupSet.created_at:type_name -> google.protobuf.Timestamp
+	2,  // 1: cluster.v1.BackupSet.series:type_name -> cluster.v1.BackupSeries
+	4,  // 2: cluster.v1.BackupSet.check:type_name -> cluster.v1.BackupStatus
+	4,  // 3: cluster.v1.BackupSet.cleanup:type_name -> cluster.v1.BackupStatus
+	5,  // 4: cluster.v1.BackupSet.images:type_name -> cluster.v1.BackupSet.ImagesEntry
+	1,  // 5: cluster.v1.BackupSet.removed_application:type_name -> cluster.v1.RemovedApplication
+	6,  // 6: cluster.v1.RemovedApplication.record:type_name -> cluster.v1.RemovedApplication.RecordEntry
+	8,  // 7: cluster.v1.RemovedApplication.at:type_name -> google.protobuf.Timestamp
+	8,  // 8: cluster.v1.BackupSeries.created_at:type_name -> google.protobuf.Timestamp
+	7,  // 9: cluster.v1.BackupSeries.labels:type_name -> cluster.v1.BackupSeries.LabelsEntry
+	4,  // 10: cluster.v1.BackupSeries.status:type_name -> cluster.v1.BackupStatus
+	3,  // 11: cluster.v1.BackupSeries.drop:type_name -> cluster.v1.BackupDrop
+	9,  // 12: cluster.v1.BackupSeries.test:type_name -> cluster.v1.BackupTestStatus
+	8,  // 13: cluster.v1.BackupSeries.accepted_at:type_name -> google.protobuf.Timestamp
+	10, // 14: cluster.v1.BackupSeries.retention:type_name -> cluster.v1.RetentionRecord
+	11, // 15: cluster.v1.BackupDrop.before:type_name -> cluster.v1.BackupAttempt
+	11, // 16: cluster.v1.BackupDrop.after:type_name -> cluster.v1.BackupAttempt
+	11, // 17: cluster.v1.BackupStatus.last_success:type_name -> cluster.v1.BackupAttempt
+	11, // 18: cluster.v1.BackupStatus.last_failure:type_name -> cluster.v1.BackupAttempt
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_cluster_v1_backupset_proto_init() }
@@ -567,7 +652,7 @@ func file_cluster_v1_backupset_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_v1_backupset_proto_rawDesc), len(file_cluster_v1_backupset_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

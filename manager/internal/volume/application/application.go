@@ -120,9 +120,12 @@ func (a Application) Record() map[string]string {
 
 // HadNoServices reports whether a backup was taken while its application had no services. It is false for the backup of
 // an earlier release, which has no record.
-func HadNoServices(b *nodepb.RepositoryBackup) bool {
-	_, recorded := b.GetApplication()[keyID]
-	return recorded && len(b.GetApplication()) == 1
+func HadNoServices(b *nodepb.RepositoryBackup) bool { return HasNoServices(b.GetApplication()) }
+
+// HasNoServices reports whether a record describes an application without services.
+func HasNoServices(record map[string]string) bool {
+	_, recorded := record[keyID]
+	return recorded && len(record) == 1
 }
 
 // CopyName returns the name of a stack's own copy of an external secret, which has the value from a backup.

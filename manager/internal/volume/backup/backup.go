@@ -17,7 +17,6 @@ import (
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/group"
 	"github.com/muster/muster/manager/internal/volume/application"
-	"github.com/muster/muster/manager/internal/volume/definition"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -183,7 +182,7 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 	}
 	record := s.coverApplication(ctx, members)
 	setApplication(request, func(name string) map[string]string {
-		return definition.AddTo(record, s.cfg.Store.State(), name)
+		return lastRecord(s.cfg.Store.State(), record, members, name)
 	})
 	err := repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, receive)
 	if !text.IsUnknownField(err) {

@@ -55,7 +55,8 @@ func (s *Scheduler) register(ctx context.Context, requested ...string) (*invento
 	}
 }
 
-// registrations returns the changes that add series, update their owners, and mark unused images.
+// registrations returns the changes that add series, update their owners, mark unused images, and delete the removed
+// applications that no backup needs.
 func (inv *inventory) registrations(requested []string) (changes []*raftpb.Change) {
 	for _, name := range slices.Sorted(maps.Keys(inv.sources)) {
 		old, _ := state.BackupSet(inv.st, name)
@@ -70,6 +71,9 @@ func (inv *inventory) registrations(requested []string) (changes []*raftpb.Chang
 		}
 		if len(set.GetSeries()) > len(old.GetSeries()) {
 			compactSeries(inv.st, set)
+		}
+		if !slices.ContainsFunc(inv.sources[name], func(s *source) bool { return s.needsRemovedApplication(inv.st) }) {
+			set.RemovedApplication = nil
 		}
 		if len(set.GetImages()) > 0 {
 			markUnused(inv.st, set.GetImages())

@@ -2,6 +2,7 @@ package data
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,5 +41,24 @@ func TestMismatchesAndDestinationErrorsRespectScopes(t *testing.T) {
 		o.Repositories.Fail(errors.New("secret bucket-key contains no access key"))
 		reader.Expect(ctx, "ListExposures", scenario.Succeeds, "cannot be read", "!bucket-key")
 		o.output("backup status", 0, "bucket-key")
+	})
+}
+
+// The other service of the stack is older than the copies, but it has not written their data.
+func TestCopiesFromBeforeTheirServiceReportAMismatch(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.do("node update --availability active w2", "volume update --standby w2 --standby-interval 1d shop_data", "volume snapshot create --name s shop_data")
+		time.Sleep(time.Minute)
+		o.do("service rm shop_db")
+		o.backUpLater("shop_data")
+		backups := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))
+		for _, earlier := range backups[:len(backups)-1] {
+			o.do("volume backups rm --force shop_data " + earlier)
+		}
+		time.Sleep(time.Second)
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		for kind, point := range map[string]string{"snapshot": "s", "standby": "standby", "backup": backups[len(backups)-1]} {
+			o.output("backup restore --dry-run shop_data "+point, 0, "the "+kind+` does not match its services \(service shop_db was created later\)`)
+		}
 	})
 }

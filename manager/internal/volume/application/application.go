@@ -45,24 +45,26 @@ type Application struct {
 	st       *state.State
 	volumes  []string
 	services []*clusterpb.Service
+	// mounting has the names of the services that mount the volumes.
+	mounting map[string]bool
 	// stacks has the key "" if a service belongs to no stack.
 	stacks map[string]bool
 }
 
 // Of returns the application of a group of volumes.
 func Of(st *state.State, volumes ...string) Application {
-	a := Application{st: st, volumes: volumes, stacks: make(map[string]bool)}
-	users, mounting := st.VolumeUsers(), make(map[string]bool)
+	a := Application{st: st, volumes: volumes, mounting: make(map[string]bool), stacks: make(map[string]bool)}
+	users := st.VolumeUsers()
 	for _, name := range volumes {
 		for _, user := range users[name] {
 			svc, _ := st.ServiceByName(user)
-			mounting[user] = true
+			a.mounting[user] = true
 			a.stacks[stack.Of(svc.GetSpec())] = true
 		}
 	}
 	for svc := range st.Services() {
 		owner := stack.Of(svc.GetSpec())
-		if inStack := owner != "" && a.stacks[owner]; inStack || mounting[svc.GetSpec().GetName()] {
+		if inStack := owner != "" && a.stacks[owner]; inStack || a.mounting[svc.GetSpec().GetName()] {
 			a.services = append(a.services, svc)
 		}
 	}
@@ -182,13 +184,23 @@ func (a Application) Mismatch(b *nodepb.RepositoryBackup) string {
 		return ""
 	}
 	found := a.differences(b.GetApplication())
-	if hasServices := len(b.GetApplication()) > 1; !hasServices { // the entry keyID is always there
+	if !listsServices(b.GetApplication()) {
 		found = a.changesAfter(b.GetAt().AsTime())
 		if len(found) == 0 {
 			found = a.creationsAfter(b.GetAt().AsTime())
 		}
 	}
 	return describe("backup", found)
+}
+
+// listsServices is false for the record of an unmounted volume, even if it has the definition of the volume's stack.
+func listsServices(record map[string]string) bool {
+	for key := range record {
+		if strings.HasPrefix(key, kindImage+"/") {
+			return true
+		}
+	}
+	return false
 }
 
 func describe(kind string, differences []string) string {
@@ -259,10 +271,13 @@ func (a Application) changesAfter(captured time.Time) (found []string) {
 	return found
 }
 
-// creationsAfter names the services if all of them are newer than a backup, as when a stack was removed and deployed
-// again. Otherwise the newer ones are additions.
+// creationsAfter names the services that mount the volumes if all of them are newer than a copy, as when a stack was
+// removed and deployed again. Otherwise the newer ones are additions.
 func (a Application) creationsAfter(captured time.Time) (found []string) {
 	for _, svc := range a.services {
+		if !a.mounting[svc.GetSpec().GetName()] {
+			continue
+		}
 		if !svc.GetCreatedAt().AsTime().After(captured) {
 			return nil
 		}

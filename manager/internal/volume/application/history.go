@@ -25,7 +25,11 @@ func (a Application) MismatchAt(kind, snapshot string, captured time.Time) strin
 	}
 	record := then.Record()
 	maps.Copy(record, then.replacedFiles())
-	return describe(kind, append(a.differences(record), unknown.changesAfter(captured)...))
+	found := append(a.differences(record), unknown.changesAfter(captured)...)
+	if len(found) == 0 {
+		found = a.creationsAfter(captured)
+	}
+	return describe(kind, found)
 }
 
 // replacedFiles returns the entries of the secrets and configs whose content is no longer stored.

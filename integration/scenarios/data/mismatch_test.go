@@ -62,3 +62,18 @@ func TestCopiesFromBeforeTheirServiceReportAMismatch(t *testing.T) {
 		}
 	})
 }
+
+// "service rm" keeps no definition, so the last record can be older than the data.
+func TestMismatchFromAnEarlierRecordMayBeOutdated(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		const doubt = "ignore this if they preceded the removal of the services"
+		o.release()
+		if out := o.output("backup restore --dry-run shop_data", 0, "does not match"); strings.Contains(out, doubt) {
+			t.Errorf("a backup's own record is doubted: %s", out)
+		}
+		o.do("service rm shop_db shop_web")
+		o.backUpLater("shop_data")
+		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
+		o.output("backup restore --dry-run shop_data", 0, "does not match.*secret password had another value.*"+doubt)
+	})
+}

@@ -14,8 +14,12 @@ import (
 
 // mismatch describes how a volume's services differ from those that last ran on its backup's data, or returns "".
 func (c catalog) mismatch(st *state.State, name string, b *nodepb.RepositoryBackup) string {
-	b = c[name].lastWithServices(b)
-	return application.Of(st, append(slices.Clone(b.GetGroup()), name)...).Mismatch(b)
+	recorded := c[name].lastWithServices(b)
+	mismatch := application.Of(st, append(slices.Clone(recorded.GetGroup()), name)...).Mismatch(recorded)
+	if mismatch != "" && recorded.GetId() != b.GetId() { // a release after the earlier backup has left no record
+		mismatch += "; ignore this if they preceded the removal of the services"
+	}
+	return mismatch
 }
 
 // storedMismatch is like mismatch, but is empty if the state format lacks VolumeRestore.mismatch.

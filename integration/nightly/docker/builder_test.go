@@ -28,6 +28,7 @@ func TestBuilder(t *testing.T) {
 	manager := c.Nodes[0]
 	c.Load(pack.Busybox("busybox:latest"), manager)
 	root := story.BuildShell{Client: dockerrack.Client(t, manager).With("DOCKER_BUILDKIT=0", "SOCKET="+dockerrack.Socket(manager), "TOKEN=only-in-the-client")}
+	onWorker := story.BuildShell{Client: dockerrack.Client(t, c.Nodes[1])}
 
 	t.Run("a rebuilt image runs on another node", func(t *testing.T) {
 		const dockerfile = "# syntax=docker/dockerfile:1\nFROM busybox\nWORKDIR /app\nCOPY package*.json ./\nRUN cp package.json built\nEXPOSE 3000\nCMD cat built\n"
@@ -35,7 +36,7 @@ func TestBuilder(t *testing.T) {
 		root.Expect(t, dockerfile, "echo first >package.json && muster build -q -t app:1 . && "+fmt.Sprintf(job, "a"), "\nfirst\n$")
 		root.Expect(t, dockerfile, "echo second >package.json && docker build -t app:1 . && "+fmt.Sprintf(job, "b"),
 			`Step 5/6 : EXPOSE 3000\n.*Successfully tagged app:1\n.*\nsecond\n$`)
-		story.BuildShell{Client: dockerrack.Client(t, c.Nodes[1])}.Expect(t, "", "docker create --privileged app:1", "app:1 is from another node.*exit 1")
+		onWorker.Expect(t, "", "docker create --privileged app:1", `^[0-9a-f]{64}\n$`)
 	})
 	t.Run("a step is isolated and its secret is not stored", func(t *testing.T) {
 		root.Expect(t, "FROM busybox\nRUN --mount=type=secret,id=TOKEN --mount=type=secret,id=TOKEN,env=T "+
@@ -60,6 +61,9 @@ func TestBuilder(t *testing.T) {
 		const build, cached = "nsenter --net=$NETNS muster build --progress plain ", "FROM busybox\nRUN --mount=type=cache,target=/c echo files: $(ls /c). && touch /c/f"
 		root.Expect(t, cached, "muster build -q -t localhost:5000/app .", `^sha256:\w+\n$`)
 		shop.Expect(t, cached, build+"-t shop/web -t localhost:5000/shop/base . && nsenter --net=$NETNS muster image ls", `files: \..*\nshop/web `)
+		manager.MustMuster("service", "create", "-q", "--name", "shop_job", "--label", "com.docker.stack.namespace=shop",
+			"--mode", "replicated-job", "--constraint", "node.role==worker", "shop/web")
+		onWorker.Expect(t, "", "docker create --privileged shop/web", "shop/web.* is from another node.*exit 1")
 		shop.Expect(t, "FROM localhost:5000/shop/base", build+"-t localhost:5000/shop/base:2 .", `DONE \S+\n\s*$`)
 		root.Expect(t, "FROM localhost:5000/shop/base", "muster build .", "is from user shop; accept it.*failed to resolve source metadata.*exit 1")
 		root.Expect(t, "FROM localhost:5000/shop/base", "muster tag localhost:5000/shop/base localhost:5000/shop/base && muster build -q .", `^sha256:\w+\n$`)

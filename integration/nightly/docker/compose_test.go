@@ -61,7 +61,7 @@ func TestComposeSideBySide(t *testing.T) {
 	t.Parallel()
 	theirNode, ourNode := drainedNode(t), drainedNode(t)
 	api := dockercli.New(t, filepath.Join(theirNode.RunDir(), "docker.sock")).With("MUSTER_HOST=unix://" + ourNode.Socket())
-	projects, err := filepath.Glob(filepath.Join(checkout.Dir(), "convert/compose/testdata/projects/*.yaml"))
+	projects, err := filepath.Glob(filepath.Join(projectsFor(t, ourNode), "*.yaml"))
 	if err != nil || len(projects) < 40 {
 		t.Fatalf("%d projects: %v", len(projects), err)
 	}
@@ -99,6 +99,28 @@ func TestComposeSideBySide(t *testing.T) {
 			}
 		}
 	}
+}
+
+// projectsFor returns a copy of the projects that mounts a node's socket instead of Docker's. A deploy replaces Docker's
+// socket only if the nodes have the default run directory.
+func projectsFor(t *testing.T, n *nodes.Node) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(checkout.Dir(), "convert/compose/testdata/projects"))); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"portainer.yaml", "traefik.yaml"} {
+		path := filepath.Join(dir, name)
+		text, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		replaced := strings.Replace(string(text), "/var/run/docker.sock:", filepath.Join(n.RunDir(), "docker.sock")+":", 1)
+		if err := os.WriteFile(path, []byte(replaced), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
 }
 
 func drainedNode(t *testing.T) *nodes.Node {

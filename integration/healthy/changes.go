@@ -154,8 +154,9 @@ var removedPorts = []Workload{
 		Update: open(15, 9092),
 	},
 	{
+		// The port check objects if the admin page's client calls during the monitor period.
 		Name: "InfluxDB drops an admin page that stays published", Interface: Stack, Replicas: 1, Order: stopFirst,
-		Volume: true,
+		Volume: true, NeedsOverride: true,
 		First:  open(20, 8086, 8083, 8088).at(published(8086), published(8083).every(30)),
 		Update: open(20, 8086).and(after(20, 8088).local()).at(published(8086), published(8083).every(30).stale()),
 	},

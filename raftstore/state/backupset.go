@@ -37,6 +37,9 @@ func backupSetKind() *kind[*clusterpb.BackupSet] {
 func shiftBackupSet(old *clusterpb.BackupSet, by time.Duration) *clusterpb.BackupSet {
 	b := proto.CloneOf(old)
 	shiftBack(by, &b.CreatedAt)
+	if removed := b.GetRemovedApplication(); removed != nil {
+		shiftBack(by, &removed.At)
+	}
 	statuses := []*clusterpb.BackupStatus{b.GetCheck(), b.GetCleanup()}
 	for _, series := range b.GetSeries() {
 		statuses = append(statuses, series.GetStatus())
@@ -180,13 +183,13 @@ func (tx *tx) storeBackupSet(b *clusterpb.BackupSet) {
 }
 
 // resetBackupSets discards the results that refer to another destination. It keeps the series, because the repositories
-// may have been copied to the new destination.
+// may have been copied to the new destination. It also keeps a removed application, which still needs a backup.
 func (tx *tx) resetBackupSets() {
 	for _, old := range slices.Collect(tx.backupSets.all()) {
 		if old.GetLocation() == BackupLocation(tx.cluster.one()) {
 			continue
 		}
-		b := &clusterpb.BackupSet{Name: old.GetName(), Series: proto.CloneOf(old).GetSeries()}
+		b := &clusterpb.BackupSet{Name: old.GetName(), Series: proto.CloneOf(old).GetSeries(), RemovedApplication: old.GetRemovedApplication()}
 		for _, series := range b.GetSeries() {
 			series.Test = nil
 			series.Status = nil

@@ -2,6 +2,7 @@ package data
 
 import (
 	"crypto/rand"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -165,4 +166,53 @@ func TestPrintedCommandDeploysThePasswordOfARemovedStack(t *testing.T) {
 		o.do(o.advisedDeploy("backup restore -y shop_data "+backups[len(backups)-1], "shop_data") + " -y")
 		o.expectPassword("shop", "second")
 	})
+}
+
+func TestRetentionDoesNotExposeAnOlderDefinition(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.do("volume backups create --name early shop_data")
+		o.do("swarm backup schedule set --volumes --keep 1 -R key.pub "+filepath.Join(o.WorkDir, "bucket"), "swarm backup schedule apply-retention")
+		o.deployShop("shop", "second")
+		o.backUpWithoutServices()
+		o.backUpLater("shop_data")
+		o.backUpLater("shop_data")
+		time.Sleep(time.Minute)
+		o.muster("volume backups ls shop_data", 0, "definition")
+		backups := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))
+		o.deployShop("shop", "third")
+		o.do(o.advisedDeploy("backup restore -y shop_data "+backups[len(backups)-1], "shop_data") + " -y")
+		o.expectPassword("shop", "second")
+	})
+}
+
+func TestNewDestinationGetsTheDefinitionOfARemovedStack(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.deployShop("shop", "second")
+		o.do("stack rm shop")
+		time.Sleep(time.Minute)
+		o.do("swarm backup schedule set --volumes -R key.pub " + filepath.Join(o.WorkDir, "other"))
+		o.removeShop("shop")
+		o.do("backup restore -y shop")
+		o.expectPassword("shop", "second")
+	})
+}
+
+func TestDefinitionOfARemovedStackIsDeletedIfNoBackupNeedsIt(t *testing.T) {
+	for name, change := range map[string]func(o *restoreOperator){
+		"deployed again":                       func(o *restoreOperator) { o.deployShop("shop", "third") },
+		"volume removed without a destination": func(o *restoreOperator) { o.do("swarm backup schedule rm", "volume rm shop_data") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withShop(t, func(o *restoreOperator) {
+				o.deployShop("shop", "second")
+				o.do("stack rm shop")
+				time.Sleep(time.Minute)
+				change(o)
+				time.Sleep(time.Second)
+				if set, _ := state.BackupSet(o.State(), "shop_data"); set.GetRemovedApplication() != nil {
+					o.T().Error("the state still has the definition")
+				}
+			})
+		})
+	}
 }

@@ -38,6 +38,8 @@ const (
 	Tested Reason = "tested"
 	// Failed is the last backup to fail a test, if none has passed. The caller of [Plan] adds this reason.
 	Failed Reason = "failed"
+	// Definition is a backup whose stack definition a later backup uses. The caller of [Plan] adds this reason.
+	Definition Reason = "definition"
 	// Waiting is a backup that only a former retention keeps. Its other reasons are those of that retention.
 	Waiting Reason = "waiting"
 	// Replaced is a backup of a copy that was removed or replaced.

@@ -72,9 +72,6 @@ func (inv *inventory) registrations(requested []string) (changes []*raftpb.Chang
 		if len(set.GetSeries()) > len(old.GetSeries()) {
 			compactSeries(inv.st, set)
 		}
-		if !slices.ContainsFunc(inv.sources[name], func(s *source) bool { return s.needsRemovedApplication(inv.st) }) {
-			set.RemovedApplication = nil
-		}
 		if len(set.GetImages()) > 0 {
 			markUnused(inv.st, set.GetImages())
 		}
@@ -82,7 +79,7 @@ func (inv *inventory) registrations(requested []string) (changes []*raftpb.Chang
 			changes = append(changes, state.PutBackupSet(set))
 		}
 	}
-	return changes
+	return append(changes, discardRemovedApplications(inv.st)...)
 }
 
 func putSeries(st *state.State, set *clusterpb.BackupSet, s *source) {

@@ -120,6 +120,7 @@ func (s *Scheduler) planRetention(ctx context.Context, inv *inventory, name stri
 		delete(kept, id)
 	}
 	keepTested(inv.st, name, list, kept)
+	keepDefinitions(list, kept)
 	return kept, nil
 }
 

@@ -53,6 +53,10 @@ var composeDifferences = []struct {
 		c := pod.Main(s.Task)
 		c.Files, c.Mounts = nil, slices.DeleteFunc(c.Mounts, func(m *clusterpb.Mount) bool { return m.GetBind() != nil })
 	}},
+	{"volumes", "gitea_server", func(s *serviceSpec) { // no node has the source
+		c := pod.Main(s.Task)
+		c.Mounts = slices.DeleteFunc(c.Mounts, func(m *clusterpb.Mount) bool { return m.GetTarget() == "/data" })
+	}},
 }
 
 // TestComposeSideBySide deploys the projects of convert/compose with docker on one cluster and

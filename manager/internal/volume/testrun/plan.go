@@ -111,8 +111,12 @@ func (s subject) awaitsRestore(st *state.State) bool {
 	if v, _ := st.Volume(s.name); volume.Restoring(v) { // a recovered state may have an outdated test
 		return true
 	}
-	return slices.ContainsFunc(st.Secrets().GetDataRestore().GetImages(), func(i *clusterpb.NodeImage) bool {
-		svc, _, _ := volumeapi.TestedService(st, s.name, s.policy.GetBackupTestService(), s.home(st)) // the test reports the error
+	images := st.Secrets().GetDataRestore().GetImages()
+	if len(images) == 0 {
+		return false
+	}
+	svc, _, _ := volumeapi.TestedService(st, s.name, s.policy.GetBackupTestService(), s.home(st)) // the test reports the error
+	return slices.ContainsFunc(images, func(i *clusterpb.NodeImage) bool {
 		return pod.ReferenceTo(i, svc.GetSpec().GetTask(), svc.GetImages()) != ""
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/internal/scenario"
+	"github.com/muster/muster/internal/task/oneoff"
 )
 
 func TestSnapshotsAndStandbysReportAMismatch(t *testing.T) {
@@ -63,17 +64,81 @@ func TestCopiesFromBeforeTheirServiceReportAMismatch(t *testing.T) {
 	})
 }
 
-// "service rm" keeps no definition, so the last record can be older than the data.
+// A service without a stack leaves no definition, so the last record can be older than the data.
 func TestMismatchFromAnEarlierRecordMayBeOutdated(t *testing.T) {
-	withReleasedStack(t, func(o *restoreOperator) {
+	withRestores(t, 1, func(o *restoreOperator) {
 		const doubt = "ignore this if they preceded the removal of the services"
-		o.release()
-		if out := o.output("backup restore --dry-run shop_data", 0, "does not match"); strings.Contains(out, doubt) {
+		const create = "service create -q --name solo --constraint node.hostname==w1 --mount source=solo,target=/d "
+		o.do(create+"nginx:1", "volume backups create solo", "service update -q --image nginx:2 solo")
+		if out := o.output("backup restore --dry-run solo", 0, "does not match"); strings.Contains(out, doubt) {
 			t.Errorf("a backup's own record is doubted: %s", out)
 		}
-		o.do("service rm shop_db shop_web")
+		o.do("service rm solo")
+		o.backUpLater("solo")
+		o.do(create + "nginx:2")
+		o.output("backup restore --dry-run solo", 0, "does not match.*solo ran nginx:1 instead of nginx:2.*"+doubt)
+	})
+}
+
+// The backup that follows a restore has the restored data, on which the current release has not run.
+func TestBackupAfterARestoreKeepsTheMismatch(t *testing.T) {
+	const mismatch = "does not match.*secret password had another value.*shop_web ran nginx:1 instead of nginx:2"
+	restore := func(o *restoreOperator) (newest string) {
+		first := o.Repositories.Backups("/shop_data")[0].GetId()
+		o.release()
+		o.output("volume backups restore -f shop_data "+first, 0, mismatch)
+		time.Sleep(time.Minute)
+		backups := o.Repositories.Backups("/shop_data")
+		if newest = backups[len(backups)-1].GetId(); newest == first {
+			o.T().Fatal("the restored copy has no backup")
+		}
+		return newest
+	}
+	t.Run("the advised command deploys the restored release", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			newest := restore(o)
+			o.output("backup status", 0, "does not match the current release")
+			o.do(o.advisedDeploy("backup restore -y shop_data "+newest, "shop_data") + " -y")
+			o.expectMatch(o.output("backup restore --dry-run shop_data "+newest, 0, ""))
+		})
+	})
+	t.Run("a second recovery has the repaired services", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			o.do(o.advisedDeploy("backup restore -y shop_data "+restore(o), "shop_data") + " -y")
+			time.Sleep(2 * time.Minute)
+			o.RunWithInput("m1", strings.Replace(releasedStack, "nginx:1", "nginx:3", 1), "stack deploy --on-drift overwrite -c - shop", 0, "")
+			time.Sleep(time.Minute)
+			o.loseAll()
+			o.on = "i1"
+			o.muster("backup restore --yes -i key ./bucket", 0, "shop_web ran nginx:1 instead of nginx:3")
+		})
+	})
+	t.Run("a removal keeps the current release", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			restore(o)
+			o.do("stack rm shop")
+			o.backUpLater("shop_data")
+			o.RunWithInput("m1", strings.Replace(releasedStack, "nginx:1", "nginx:2", 1), "stack deploy -c - shop", 0, "")
+			o.expectMatch(o.output("backup restore --dry-run shop_data", 0, ""))
+		})
+	})
+	t.Run("the next backup has the current release", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			restore(o)
+			o.output("backup restore --dry-run shop_data", 0, mismatch)
+			o.do("swarm backup schedule run")
+			o.expectMatch(o.output("backup restore --dry-run shop_data", 0, ""))
+		})
+	})
+}
+
+func TestOneOffTaskIsNotPartOfTheLastDefinition(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		const job = "shop_web" + oneoff.Infix + "abcdef"
+		o.release()
+		o.do("service create -d --name "+job+" --label "+oneoff.Label+"=shop_web nginx true", "service rm "+job, "stack rm shop")
 		o.backUpLater("shop_data")
-		o.RunWithInput("m1", releasedStack, "stack deploy -c - shop", 0, "")
-		o.output("backup restore --dry-run shop_data", 0, "does not match.*secret password had another value.*"+doubt)
+		o.RunWithInput("m1", strings.Replace(releasedStack, "nginx:1", "nginx:2", 1), "stack deploy -c - shop", 0, "")
+		o.expectMatch(o.output("backup restore --dry-run shop_data", 0, ""))
 	})
 }

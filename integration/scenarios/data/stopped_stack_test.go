@@ -157,6 +157,26 @@ func TestBackupOfARemovedStackHasItsLastDeploy(t *testing.T) {
 	})
 }
 
+// Docker's client removes a stack one service at a time.
+func TestBackupAfterTheRemovalOfEachServiceHasTheLastDeploy(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.deployShop("shop", "second")
+		services := state.StackServices(o.State(), "shop")
+		o.do("service rm shop_db")
+		o.backUpLater("shop_data")
+		o.do("volume backups create shop_log", "service rm shop_web")
+		time.Sleep(time.Minute)
+		o.backUpShop("shop", "last")
+		o.do("volume backups create shop_log")
+		o.removeShop("shop")
+		o.do("backup restore -y shop")
+		o.expectPassword("shop", "second")
+		if got := len(state.StackServices(o.State(), "shop")); got != len(services) {
+			t.Errorf("the stack has %d services, want %d", got, len(services))
+		}
+	})
+}
+
 func TestPrintedCommandDeploysThePasswordOfARemovedStack(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
 		o.deployShop("shop", "second")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/api/warning"
+	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/manager/api/lookup"
 	"github.com/muster/muster/manager/api/once"
 	"github.com/muster/muster/manager/authz"
@@ -17,6 +18,7 @@ import (
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/lifecycle"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -52,6 +54,9 @@ type Server struct {
 	// LowWaterMark returns the highest state index that every live node has applied to its kernel,
 	// and a channel that is closed when that index rises.
 	LowWaterMark func() (mark uint64, risen <-chan struct{})
+	// BeforeRemove, if not nil, is called with the state in which a stack is about to lose a service. Its error fails the
+	// call.
+	BeforeRemove func(ctx context.Context, st *state.State, stackName string) error
 }
 
 var _ controlpb.ServiceServiceServer = (*Server)(nil)
@@ -85,6 +90,15 @@ func (s *Server) RemoveService(ctx context.Context, r *controlpb.RemoveServiceRe
 		Decide: func(st *state.State) (*raftpb.Change, error) {
 			svc, err := lookup.Service(st, r.GetService())
 			return state.DeleteService(svc.GetId()), err
+		},
+		Before: func(ctx context.Context, st *state.State, _ *raftpb.Change) error {
+			svc, _ := lookup.Service(st, r.GetService()) // Decide has found it
+			owner := stack.Of(svc.GetSpec())
+			isMember := owner != "" && oneoff.Source(svc.GetSpec()) == ""
+			if !isMember || s.BeforeRemove == nil {
+				return nil
+			}
+			return s.BeforeRemove(ctx, st, owner)
 		},
 		Answer: once.ID, Review: &review,
 	}.Do(ctx, s.Store)

@@ -124,6 +124,19 @@ func (a Application) Record() map[string]string {
 // an earlier release, which has no record.
 func HadNoServices(b *nodepb.RepositoryBackup) bool { return HasNoServices(b.GetApplication()) }
 
+// LastWithServices returns the backup whose record describes the services that ran on b. That is b itself, unless there
+// were none: then it is the newest earlier backup of the series that had some. The search stops there even if that backup
+// has no definition, because an older definition may not match the data. The backups of a series must be oldest first.
+func LastWithServices(list []*nodepb.RepositoryBackup, b *nodepb.RepositoryBackup) *nodepb.RepositoryBackup {
+	i := slices.IndexFunc(list, func(other *nodepb.RepositoryBackup) bool { return other.GetId() == b.GetId() })
+	for _, earlier := range slices.Backward(list[:i+1]) {
+		if earlier.GetSeries() == b.GetSeries() && !HadNoServices(earlier) {
+			return earlier
+		}
+	}
+	return b
+}
+
 // HasNoServices reports whether a record describes an application without services.
 func HasNoServices(record map[string]string) bool {
 	_, recorded := record[keyID]

@@ -155,8 +155,12 @@ func failed(r result) bool { return r.err != nil }
 
 func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *clusterpb.Node, members []*source, why occasion, t transfer) error {
 	request := &nodepb.BackUpVolumesRequest{Manual: why.manual, Name: why.name}
+	restored := make(map[string]map[string]string)
 	for _, m := range members {
 		repo, err := s.open(ctx, st, m)
+		if err == nil && m.hasRestoredData(st, why) {
+			restored[m.name], err = s.restoredRecord(ctx, st, m, repo)
+		}
 		if err != nil {
 			t[m.name] = failure(m.name, err)
 			continue
@@ -182,6 +186,9 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 	}
 	record := s.coverApplication(ctx, members)
 	setApplication(request, func(name string) map[string]string {
+		if restored[name] != nil {
+			return restored[name]
+		}
 		return lastRecord(s.cfg.Store.State(), record, members, name)
 	})
 	err := repository.Stream(ctx, s.nodes, n, nodepb.RepositoryServiceClient.BackUpVolumes, request, receive)

@@ -35,7 +35,7 @@ func (s *Scheduler) plan(st *state.State) ([]job.Job, time.Duration) {
 	if destination(st) == nil {
 		return jobs, 0
 	}
-	jobs = append(jobs, s.markJobs(st)...)
+	jobs = slices.Concat(jobs, s.markJobs(st), s.coverRepairs(inv))
 	var again time.Duration
 	for _, m := range inv.scheduled() {
 		if inv.awaitsStartup(m) {

@@ -18,20 +18,23 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// KeepDefinition must precede the removal of a stack. If the stack has changed since a volume's last backup, it stores
-// the stack's record and definition for that volume's next backup.
+// KeepDefinition must precede the removal of a stack or of one of its services. If the stack has changed since a volume's
+// last backup, it stores the stack's record and definition for that volume's next backup. If the services are removed one
+// by one, the definition from before the first removal stays.
 func (s *Scheduler) KeepDefinition(ctx context.Context, st *state.State, stackName string) error {
 	services := state.StackServices(st, stackName)
 	isOutdated := func(m *source) bool {
 		last := m.series(st).GetStatus().GetLastSuccess()
 		changedSince := func(svc *clusterpb.Service) bool { return !svc.GetUpdatedAt().AsTime().Before(last.GetAt().AsTime()) }
-		willBeReplaced := last.GetInterim() && len(services) > 0
-		return willBeReplaced || slices.ContainsFunc(services, changedSince)
+		mayHaveRestoredRecord := m.followsMismatch(st, last.GetAt().AsTime())
+		return last.GetInterim() || mayHaveRestoredRecord || slices.ContainsFunc(services, changedSince)
 	}
 	for set := range state.BackupSets(st) {
 		name := set.GetName()
 		isOwned := stack.Of(volumeapi.Named(st, name).GetSpec()) == stackName
-		if !isOwned || !slices.ContainsFunc(currentSources(st, name), isOutdated) {
+		kept := set.GetRemovedApplication().GetIndex()
+		isNewerThanKept := func(svc *clusterpb.Service) bool { return svc.GetSpecVersion() > kept }
+		if !isOwned || !slices.ContainsFunc(services, isNewerThanKept) || !slices.ContainsFunc(currentSources(st, name), isOutdated) {
 			continue
 		}
 		removed := &clusterpb.RemovedApplication{
@@ -99,11 +102,10 @@ func keepDefinitions(list []*nodepb.RepositoryBackup, kept retention.Kept) {
 // lastRecord returns the record and the definition of the services that last ran on a member of a group. The argument is
 // the group's current record.
 func lastRecord(st *state.State, record map[string]string, members []*source, name string) map[string]string {
-	record = definition.AddTo(record, st, name)
 	needsRemoved := func(m *source) bool { return m.name == name && m.needsRemovedApplication(st) }
 	if application.HasNoServices(record) && slices.ContainsFunc(members, needsRemoved) {
 		set, _ := state.BackupSet(st, name)
 		return set.GetRemovedApplication().GetRecord()
 	}
-	return record
+	return definition.AddTo(record, st, name)
 }

@@ -50,6 +50,21 @@ func (c *Client) List(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repos
 	return r.GetBackups(), err
 }
 
+// Read returns a backup with the definition that listings omit, or nil if the repository lacks it.
+func (c *Client) Read(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository, backupID string) (*nodepb.RepositoryBackup, error) {
+	var r *nodepb.ListRepositoryResponse
+	err := c.Call(n, func(node nodepb.RepositoryServiceClient) (err error) {
+		r, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo, DefinitionOf: backupID})
+		return err
+	})
+	for _, b := range r.GetBackups() {
+		if b.GetId() == backupID {
+			return b, nil
+		}
+	}
+	return nil, err
+}
+
 // Stream calls a streaming method of a node, such as [nodepb.RepositoryServiceClient.BackUpVolumes], and passes each
 // response to handle.
 func Stream[Request, Response any](

@@ -18,19 +18,9 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// lastWithServices returns the backup whose record describes the stack that ran on b. That is b itself, unless the stack
-// had no services: then it is the newest earlier backup of the series for which it had some. The search stops there even
-// if that backup has no definition, because an older definition may not match the data.
+// lastWithServices is [application.LastWithServices] among all backups of the listing.
 func (l listing) lastWithServices(b *nodepb.RepositoryBackup) *nodepb.RepositoryBackup {
-	for _, line := range l.lines {
-		i := slices.IndexFunc(line, func(other *nodepb.RepositoryBackup) bool { return other.GetId() == b.GetId() })
-		for _, earlier := range slices.Backward(line[:i+1]) {
-			if earlier.GetSeries() == b.GetSeries() && !application.HadNoServices(earlier) {
-				return earlier
-			}
-		}
-	}
-	return b
+	return application.LastWithServices(slices.Concat(l.lines...), b)
 }
 
 // definition returns the definition that last ran on a backup's data, and a note if it is from an earlier backup.
@@ -63,19 +53,9 @@ func (s Server) readEarlier(ctx context.Context, repo *nodepb.Repository, r *con
 
 // readWithDefinition returns a backup with the entry that listings omit.
 func (s Server) readWithDefinition(ctx context.Context, repo *nodepb.Repository, name, backupID string) (*nodepb.RepositoryBackup, error) {
-	var list *nodepb.ListRepositoryResponse
 	self, _ := s.cfg.Store.State().Node(s.cfg.Store.ID())
-	err := s.nodes.Call(self, func(node nodepb.RepositoryServiceClient) (err error) {
-		list, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo, DefinitionOf: backupID})
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, b := range list.GetBackups() {
-		if b.GetId() == backupID {
-			return b, nil
-		}
+	if b, err := s.nodes.Read(ctx, self, repo, backupID); b != nil || err != nil {
+		return b, err
 	}
 	return nil, fmt.Errorf("%s is not among the backups of volume %s: %w", text.Quote(backupID), name, errdefs.ErrNotFound)
 }

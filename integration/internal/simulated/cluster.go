@@ -202,7 +202,7 @@ func (c *Cluster) newNode(i int) *node {
 		Description: &clusterpb.NodeDescription{
 			Hostname: fmt.Sprint("worker", i+1), DataAddr: n.addr.String(), ControlAddr: net.JoinHostPort(n.addr.String(), mtls.DefaultPort),
 			Platform: &clusterpb.Platform{Os: "linux", Architecture: "amd64"}, Resources: &clusterpb.Resources{NanoCpus: 64e9, MemoryBytes: 256 << 30},
-			RoutesBlocks: true,
+			RoutesBlocks: true, HandlesStalePeers: true,
 		},
 	}
 	return n

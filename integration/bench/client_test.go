@@ -24,7 +24,7 @@ func BenchmarkServiceList(b *testing.B) {
 			shell := dockercli.WithPath(b, socket).With("MUSTER_HOST=unix://" + manager.Socket())
 			compare(b, clientRounds,
 				commandLine(b, shell, "docker", docker, "service", "ls"),
-				commandLine(b, shell, "muster", filepath.Join(needs.Runtime(b, "muster"), "muster"), "service", "ls"))
+				commandLine(b, shell, "muster", filepath.Join(binDir(), "muster"), "service", "ls"))
 		})
 	}
 }

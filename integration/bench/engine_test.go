@@ -2,6 +2,7 @@ package bench
 
 import (
 	"cmp"
+	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 	"github.com/muster/muster/integration/pack"
+	"github.com/muster/muster/integration/releases"
 )
 
 const (
@@ -58,6 +60,19 @@ func startMusterWith(b *testing.B, name string, config nodes.Config) engineClust
 	c.cli = filepath.Join(cmp.Or(config.Bin, binDir()), "muster")
 	fleet.Make(c.Rack, b, config.Nodes)
 	return c
+}
+
+var release = flag.String("release", "", "add this `release` as a contender to the comparisons with Swarm and Kubernetes")
+
+// startVersions starts a cluster of muster, and one of the release that the flag names, if any.
+func startVersions(b *testing.B, config nodes.Config) []engineCluster {
+	b.Helper()
+	clusters := []engineCluster{startMusterWith(b, "muster", config)}
+	if *release != "" {
+		config.Bin = releases.Programs(b, *release)
+		clusters = append(clusters, startMusterWith(b, "release", config))
+	}
+	return clusters
 }
 
 // startSwarm starts a Docker Swarm cluster of n managers.

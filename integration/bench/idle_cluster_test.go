@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/pack"
 )
 
@@ -15,7 +16,7 @@ import (
 // muster cluster and the Docker Swarm cluster are measured during the same two minutes.
 func BenchmarkIdleCluster(b *testing.B) {
 	const settle, window = 45 * time.Second, 2 * time.Minute
-	clusters := []engineCluster{startSwarm(b, 3), startMuster(b, 3)}
+	clusters := append([]engineCluster{startSwarm(b, 3)}, startVersions(b, nodes.Config{Nodes: 3})...)
 	for _, c := range clusters {
 		c.load(b, pack.Nginx(oldImage))
 		c.create(b, 10)

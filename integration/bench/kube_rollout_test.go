@@ -17,10 +17,14 @@ import (
 // BenchmarkKubeRollout times "kubectl set image" and "kubectl rollout status" for a Deployment with the default
 // strategy, on one muster node and on one Kubernetes node. Both nodes already have the images.
 func BenchmarkKubeRollout(b *testing.B) {
-	theirs, ours := startKubeNodes(b, pack.Nginx(oldImage), pack.Nginx(newImage))
+	clusters := startKubeNodes(b, pack.Nginx(oldImage), pack.Nginx(newImage))
 	for _, replicas := range []int{3, 30} {
 		b.Run(fmt.Sprint(replicas, "Replicas"), func(b *testing.B) {
-			compareCold(b, rounds, theirs.rollout(b, replicas), ours.rollout(b, replicas))
+			var all []contender
+			for _, k := range clusters {
+				all = append(all, k.rollout(b, replicas))
+			}
+			compareCold(b, rounds, all[0], all[1:]...)
 		})
 	}
 }
@@ -31,14 +35,16 @@ type kubeNode struct {
 	kubeconfig string
 }
 
-// startKubeNodes starts a Kubernetes control plane with a kubelet, and a muster node. Both get the images.
-func startKubeNodes(b *testing.B, images ...pack.Image) (theirs, ours kubeNode) {
+// startKubeNodes starts a Kubernetes control plane with a kubelet, and then the muster nodes. All get the images.
+func startKubeNodes(b *testing.B, images ...pack.Image) []kubeNode {
 	b.Helper()
 	kubernetes := newEngineCluster(b, "kubernetes", nodes.Config{Nodes: 1})
-	theirs = kubeNode{kubernetes, peer.Kubernetes(b, kubernetes.Nodes[0], "", images...).Config}
-	muster := startMusterWith(b, "muster", nodes.Config{Nodes: 1, Flags: []string{kubectl.Flag}})
-	muster.load(b, images...)
-	return theirs, kubeNode{muster, kubectl.New(b, muster.Nodes[0]).Config}
+	all := []kubeNode{{kubernetes, peer.Kubernetes(b, kubernetes.Nodes[0], "", images...).Config}}
+	for _, c := range startVersions(b, nodes.Config{Nodes: 1, Flags: []string{kubectl.Flag}}) {
+		c.load(b, images...)
+		all = append(all, kubeNode{c, kubectl.New(b, c.Nodes[0]).Config})
+	}
+	return all
 }
 
 // kubectl runs kubectl, which must succeed, and returns its output.

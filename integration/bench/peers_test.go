@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"testing"
@@ -26,12 +27,12 @@ type hostPair struct {
 
 func newHostPair(b *testing.B) hostPair {
 	b.Helper()
-	bin := needs.Runtime(b, "muster", "muster-builder", "muster-compose", "muster-container")
+	needs.Runtime(b, "muster", "muster-builder", "muster-compose", "muster-container")
 	rack := nodes.Build(b, nodes.Config{Nodes: 1, Spare: 1})
 	rack.Start()
 	node := rack.Nodes[0]
 	client := dockercli.WithPath(b, engineSocket(node)).With("MUSTER_HOST=unix://" + node.Socket())
-	return hostPair{node: node, peer: rack.Spare[0], bin: bin, client: client}
+	return hostPair{node: node, peer: rack.Spare[0], bin: binDir(), client: client}
 }
 
 func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
@@ -51,8 +52,10 @@ func startDockerdOn(b *testing.B, host *nodes.Node) {
 	peer.Dockerd(b, host, engineSocket(host), "{}")
 }
 
-// binDir is the output directory of "make build".
-func binDir() string { return filepath.Join(checkout.Dir(), "bin") }
+// binDir has the programs that are measured: the output of "make build", unless $MUSTER_TEST_BIN names others.
+func binDir() string {
+	return cmp.Or(os.Getenv("MUSTER_TEST_BIN"), filepath.Join(checkout.Dir(), "bin"))
+}
 
 // startDockerd starts dockerd on the second host, and loads busybox into it and into muster. It returns the path of
 // Debian's docker CLI, and an environment that points the CLI to dockerd.

@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"crypto/rand"
 	"io"
 	"net/http"
@@ -18,7 +17,6 @@ import (
 	"github.com/muster/muster/integration/dockercli"
 	"github.com/muster/muster/integration/internal/story"
 	"github.com/muster/muster/integration/load"
-	"github.com/muster/muster/integration/nodes"
 	"github.com/muster/muster/integration/nodes/fleet"
 )
 
@@ -33,7 +31,7 @@ var composeBlock = regexp.MustCompile("(?s)```yaml file=compose.yaml\n(.*?)```")
 // BenchmarkProductionDeploy times "stack deploy --build" of the production guide's stack on three managers, after an
 // edit of its code. Visitors send two requests a second.
 func BenchmarkProductionDeploy(b *testing.B) {
-	c := startMusterWith(b, "muster", nodes.Config{Nodes: 3, Bin: cmp.Or(os.Getenv("MUSTER_TEST_BIN"), binDir())})
+	c := startMuster(b, 3)
 	c.Load(story.ShopBase())
 	c.Load(story.PostgresWithClients("postgres:17"))
 	shell := c.shell(b)

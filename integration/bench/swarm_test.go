@@ -16,9 +16,9 @@ import (
 // BenchmarkSwarm runs the same commands on three muster nodes and on three Docker Swarm nodes, each with its own CLI.
 // The nodes already have the images. The contender "crun" is muster with crun instead of runc.
 func BenchmarkSwarm(b *testing.B) {
-	theirs, ours := startSwarm(b, 3), startMuster(b, 3)
-	crun := startMusterWith(b, "crun", nodes.Config{Nodes: 3, Crun: true})
-	for _, c := range []engineCluster{theirs, ours, crun} {
+	withRunc := append([]engineCluster{startSwarm(b, 3)}, startVersions(b, nodes.Config{Nodes: 3})...)
+	withCrun := append(slices.Clone(withRunc), startMusterWith(b, "crun", nodes.Config{Nodes: 3, Crun: true}))
+	for _, c := range withCrun {
 		c.load(b, pack.Nginx(oldImage), pack.Nginx(newImage))
 	}
 	run := func(name string, round func(engineCluster, *testing.B, stopwatch), clusters ...engineCluster) {
@@ -30,10 +30,10 @@ func BenchmarkSwarm(b *testing.B) {
 			compareCold(b, rounds, all[0], all[1:]...)
 		})
 	}
-	run("Update", engineCluster.updateTen, theirs, ours)
-	run("Thirty", engineCluster.createAndUpdateThirty, theirs, ours, crun)
-	run("Hundred", engineCluster.createHundred, theirs, ours, crun)
-	run("Exec", engineCluster.exec, theirs, ours)
+	run("Update", engineCluster.updateTen, withRunc...)
+	run("Thirty", engineCluster.createAndUpdateThirty, withCrun...)
+	run("Hundred", engineCluster.createHundred, withCrun...)
+	run("Exec", engineCluster.exec, withRunc...)
 }
 
 // BenchmarkCheckedUpdate compares a default update with the same update of a service that has a health check with Docker's

@@ -82,7 +82,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	// The node's context carries the values of the call with which the node joined the cluster. Events must not
 	// attribute the leader's actions to that caller.
 	term = call.NewContext(term, call.Principal{Kind: call.Anonymous})
-	m.recorder.BeginTerm(term)
+	election := m.recorder.Election()
 	if err := announce.RecordSentIndexes(term, m.cfg.Store); err != nil && term.Err() == nil {
 		m.cfg.Log.WarnContext(term, "cannot record the log index that the nodes have seen", "err", err)
 	}
@@ -90,6 +90,7 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	running := controllers(m.cfg.Store.State(), m.grants, m.quarantine)
 	m.running.Store(&running)
 	g, term := errgroup.WithContext(term)
+	g.Go(func() error { return m.recorder.Lead(term, election, m.findings.Watch()) })
 	g.Go(func() error { return control.Run(term, m.cfg.Store, m.cfg.Log, running...) })
 	g.Go(func() error { return m.dispatcher.Lead(term) })
 	g.Go(func() error { return m.roles.Lead(term) })
@@ -112,7 +113,6 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	g.Go(func() error { return m.backupTests.Lead(term) })
 	g.Go(func() error { return m.imageWatcher.Lead(term) })
 	g.Go(func() error { return m.notifier.Lead(term, m.findings.Watch().Poll) })
-	g.Go(func() error { return m.recorder.Lead(term, m.findings.Watch()) })
 	g.Go(func() error {
 		return certificates.Run(term, certificates.Config{
 			Store: m.cfg.Store, Connect: m.cfg.Connect, LowWaterMark: m.dispatcher.LowWaterMark, Log: m.cfg.Log.With("part", "certificates"),

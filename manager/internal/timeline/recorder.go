@@ -79,17 +79,18 @@ func touch(path string) error {
 	return os.Chtimes(path, time.Time{}, time.Now())
 }
 
-// BeginTerm records that this manager has become the leader. Call it before the term's first proposal.
-func (r *Recorder) BeginTerm(term context.Context) {
+// Election returns the record that this manager has become the leader, for [Recorder.Lead]. It is empty in an older state
+// format. Call it before the term's first proposal.
+func (r *Recorder) Election() []*raftpb.Change {
 	st := r.store.State()
 	if !feature.Timeline.In(st.Cluster()) {
-		return
+		return nil
 	}
 	note := &eventspb.Note{Type: event.Node, Id: r.store.ID(), Action: event.Leader}
 	if at := r.lastLeader(st); !at.IsZero() {
 		note.Attributes = map[string]string{attrLastLeader: at.UTC().Format(time.RFC3339)}
 	}
-	r.propose(term, state.Note(note))
+	return []*raftpb.Change{state.Note(note)}
 }
 
 // lastLeader returns the latest time before this term at which the cluster is known to have had a leader.
@@ -101,8 +102,9 @@ func (r *Recorder) lastLeader(st *state.State) time.Time {
 	return slices.MaxFunc(times, time.Time.Compare)
 }
 
-// Lead records the starts and the ends of findings until the term ends, and then returns nil.
-func (r *Recorder) Lead(term context.Context, w *findings.Watcher) error {
+// Lead records the election, and then the starts and the ends of findings until the term ends. It returns nil.
+func (r *Recorder) Lead(term context.Context, election []*raftpb.Change, w *findings.Watcher) error {
+	r.propose(term, election...)
 	t := newTracker()
 	w.Follow(term, func(current findings.Snapshot) bool {
 		st := r.store.State()

@@ -167,6 +167,13 @@ func (l *ledger) startOutage(nodes []string, now time.Time) {
 	l.isUnsaved = true
 }
 
+func (l *ledger) cloneOutages() (clones []*outage) {
+	for _, o := range l.outages {
+		clones = append(clones, &outage{Index: o.Index, Nodes: slices.Clone(o.Nodes), Addrs: maps.Clone(o.Addrs)})
+	}
+	return clones
+}
+
 // isEmpty reports whether all addresses are unlisted.
 func (l *ledger) isEmpty(now time.Time) bool {
 	return len(l.outages) == 0 && !now.Before(l.lastExpiry)

@@ -87,22 +87,26 @@ func (t *Tracker) withLedger(now time.Time, f func(*ledger)) {
 	f(t.ledger)
 }
 
-// save updates the file if the outages have changed.
-func (t *Tracker) save() (err error) {
-	var data []byte
+// save updates the file if the outages have changed. It encodes a copy, so that the scheduler does not wait for it.
+func (t *Tracker) save() error {
+	var outages []*outage
 	var isUnsaved bool
 	t.withLedger(time.Now(), func(l *ledger) {
 		isUnsaved = l.isUnsaved && t.path != ""
 		l.isUnsaved = false
-		if isUnsaved && len(l.outages) > 0 {
-			data, err = json.Marshal(l.outages)
+		if isUnsaved {
+			outages = l.cloneOutages()
 		}
 	})
 	switch {
-	case !isUnsaved || err != nil:
-		return err
-	case data == nil:
+	case !isUnsaved:
+		return nil
+	case len(outages) == 0:
 		return os.RemoveAll(t.path)
+	}
+	data, err := json.Marshal(outages)
+	if err != nil {
+		return err
 	}
 	return atomicfile.Write(t.path, data)
 }

@@ -132,13 +132,23 @@ func TestBackupAfterARestoreKeepsTheMismatch(t *testing.T) {
 	})
 }
 
-func TestOneOffTaskIsNotPartOfTheLastDefinition(t *testing.T) {
-	withReleasedStack(t, func(o *restoreOperator) {
-		const job = "shop_web" + oneoff.Infix + "abcdef"
-		o.release()
-		o.do("service create -d --name "+job+" --label "+oneoff.Label+"=shop_web nginx true", "service rm "+job, "stack rm shop")
-		o.backUpLater("shop_data")
-		o.RunWithInput("m1", strings.Replace(releasedStack, "nginx:1", "nginx:2", 1), "stack deploy -c - shop", 0, "")
-		o.expectMatch(o.output("backup restore --dry-run shop_data", 0, ""))
-	})
+func TestOneOffTaskIsNotPartOfARecord(t *testing.T) {
+	const job = "shop_web" + oneoff.Infix + "abcdef"
+	for name, commands := range map[string][]string{
+		"it ends before the removal": {"service rm " + job, "stack rm shop"},
+		"it runs at the removal":     {"stack rm shop"},
+		"it runs at a backup":        {"volume backups create shop_data", "service rm " + job, "stack rm shop"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withReleasedStack(t, func(o *restoreOperator) {
+				o.release()
+				o.do("service create -d --name " + job + " --label " + oneoff.Label + "=shop_web nginx true")
+				time.Sleep(time.Second)
+				o.do(commands...)
+				o.backUpLater("shop_data")
+				o.RunWithInput("m1", strings.Replace(releasedStack, "nginx:1", "nginx:2", 1), "stack deploy -c - shop", 0, "")
+				o.expectMatch(o.output("backup restore --dry-run shop_data", 0, ""))
+			})
+		})
+	}
 }

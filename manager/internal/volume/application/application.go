@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/lazyregexp"
+	"github.com/muster/muster/internal/task/oneoff"
 	"github.com/muster/muster/internal/text"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -40,7 +41,8 @@ const (
 
 const mismatchText = " does not match its services ("
 
-// Application is the services that mount some volumes, and the other services of their stacks.
+// Application is the services that mount some volumes, and the other services of their stacks. One-off jobs are not part
+// of it, because they are gone when a backup is restored.
 type Application struct {
 	st       *state.State
 	volumes  []string
@@ -64,7 +66,8 @@ func Of(st *state.State, volumes ...string) Application {
 	}
 	for svc := range st.Services() {
 		owner := stack.Of(svc.GetSpec())
-		if inStack := owner != "" && a.stacks[owner]; inStack || a.mounting[svc.GetSpec().GetName()] {
+		isRelated := owner != "" && a.stacks[owner] || a.mounting[svc.GetSpec().GetName()]
+		if isRelated && oneoff.Source(svc.GetSpec()) == "" {
 			a.services = append(a.services, svc)
 		}
 	}

@@ -53,7 +53,7 @@ type listing struct {
 	// others are the backups of other copies of the cluster, which only an ID selects.
 	others []*nodepb.RepositoryBackup
 	// lines has backups and others as they were before a request narrowed them.
-	lines [][]*nodepb.RepositoryBackup
+	lines []*nodepb.RepositoryBackup
 	// unreadable is the ID of a damaged backup of unknown age, if there is one.
 	unreadable string
 	// peers are the existing volumes that any backup was captured with. Only a restore in place sets them.
@@ -64,7 +64,7 @@ type listing struct {
 
 // withLines returns the listing with its current backups as its lines.
 func (l listing) withLines() listing {
-	l.lines = [][]*nodepb.RepositoryBackup{slices.Clone(l.backups), l.others}
+	l.lines = slices.Concat(l.backups, l.others)
 	return l
 }
 

@@ -3,7 +3,6 @@ package restore
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/containerd/errdefs"
@@ -20,7 +19,7 @@ import (
 
 // lastWithServices is [application.LastWithServices] among all backups of the listing.
 func (l listing) lastWithServices(b *nodepb.RepositoryBackup) *nodepb.RepositoryBackup {
-	return application.LastWithServices(slices.Concat(l.lines...), b)
+	return application.LastWithServices(l.lines, b)
 }
 
 // definition returns the definition that last ran on a backup's data, and a note if it is from an earlier backup.

@@ -42,27 +42,27 @@ func (c *Client) Call(n *clusterpb.Node, f func(nodepb.RepositoryServiceClient) 
 
 // List returns the backups that a node finds in a repository, including unreadable ones.
 func (c *Client) List(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
-	var r *nodepb.ListRepositoryResponse
-	err := c.Call(n, func(node nodepb.RepositoryServiceClient) (err error) {
-		r, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo})
-		return err
-	})
-	return r.GetBackups(), err
+	return c.list(ctx, n, &nodepb.ListRepositoryRequest{Repository: repo})
 }
 
 // Read returns a backup with the definition that listings omit, or nil if the repository lacks it.
 func (c *Client) Read(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository, backupID string) (*nodepb.RepositoryBackup, error) {
-	var r *nodepb.ListRepositoryResponse
-	err := c.Call(n, func(node nodepb.RepositoryServiceClient) (err error) {
-		r, err = node.ListRepository(ctx, &nodepb.ListRepositoryRequest{Repository: repo, DefinitionOf: backupID})
-		return err
-	})
-	for _, b := range r.GetBackups() {
+	backups, err := c.list(ctx, n, &nodepb.ListRepositoryRequest{Repository: repo, DefinitionOf: backupID})
+	for _, b := range backups {
 		if b.GetId() == backupID {
 			return b, nil
 		}
 	}
 	return nil, err
+}
+
+func (c *Client) list(ctx context.Context, n *clusterpb.Node, request *nodepb.ListRepositoryRequest) ([]*nodepb.RepositoryBackup, error) {
+	var r *nodepb.ListRepositoryResponse
+	err := c.Call(n, func(node nodepb.RepositoryServiceClient) (err error) {
+		r, err = node.ListRepository(ctx, request)
+		return err
+	})
+	return r.GetBackups(), err
 }
 
 // Stream calls a streaming method of a node, such as [nodepb.RepositoryServiceClient.BackUpVolumes], and passes each

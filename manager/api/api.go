@@ -69,8 +69,8 @@ type Config struct {
 	Grantors standby.Grantors
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
-	// BeforeStackRemoval is called with the state in which a stack or one of its services is about to be removed; may be nil.
-	BeforeStackRemoval func(ctx context.Context, st *state.State, name string) error
+	// BeforeRemove is called with the state in which a stack or one of its services is about to be removed; may be nil.
+	BeforeRemove func(ctx context.Context, st *state.State, name string) error
 }
 
 // API has a server for each resource type.
@@ -97,7 +97,7 @@ func New(c Config) *API {
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},
 		service: &service.Server{
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
-			Listeners: service.ListenerCheck{Node: c.Node}, Findings: c.Findings, ImageUpdater: c.ImageUpdater, BeforeRemove: c.BeforeStackRemoval,
+			Listeners: service.ListenerCheck{Node: c.Node}, Findings: c.Findings, ImageUpdater: c.ImageUpdater, BeforeRemove: c.BeforeRemove,
 		},
 		task:   &task.Server{Store: c.Store, OutOfDate: c.OutOfDate},
 		user:   &user.Server{Store: c.Store},
@@ -107,7 +107,7 @@ func New(c Config) *API {
 	}
 	a.stack = &stack.Server{
 		Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners, Findings: c.Findings,
-		BeforeRemove: c.BeforeStackRemoval,
+		BeforeRemove: c.BeforeRemove,
 	}
 	return a
 }

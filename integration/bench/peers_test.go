@@ -19,8 +19,6 @@ import (
 // and removes them afterwards.
 type hostPair struct {
 	node, peer *nodes.Node
-	// bin is the directory of muster and runc.
-	bin string
 	// client talks to the node.
 	client dockercli.Client
 }
@@ -32,10 +30,10 @@ func newHostPair(b *testing.B) hostPair {
 	rack.Start()
 	node := rack.Nodes[0]
 	client := dockercli.WithPath(b, engineSocket(node)).With("MUSTER_HOST=unix://" + node.Socket())
-	return hostPair{node: node, peer: rack.Spare[0], bin: binDir(), client: client}
+	return hostPair{node: node, peer: rack.Spare[0], client: client}
 }
 
-func (h hostPair) muster() string { return filepath.Join(h.bin, "muster") }
+func (h hostPair) muster() string { return filepath.Join(binDir(), "muster") }
 
 // engineSocket is where muster or dockerd serves the Engine API on a host.
 func engineSocket(host *nodes.Node) string { return filepath.Join(host.RunDir(), "docker.sock") }

@@ -177,6 +177,16 @@ func TestBackupAfterTheRemovalOfEachServiceHasTheLastDeploy(t *testing.T) {
 	})
 }
 
+func TestLastDefinitionOutlastsChangesOfTheRemainingServices(t *testing.T) {
+	withReleasedStack(t, func(o *restoreOperator) {
+		o.release()
+		o.do("service rm shop_db", "service update -q --force shop_web", "stack rm shop")
+		o.backUpLater("shop_data")
+		o.do("backup restore -y --redeploy shop", "service inspect shop_db")
+		o.expectMounted("/run/secrets/password", "new")
+	})
+}
+
 func TestPrintedCommandDeploysThePasswordOfARemovedStack(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
 		o.deployShop("shop", "second")

@@ -37,9 +37,11 @@ func (s *Scheduler) KeepDefinition(ctx context.Context, st *state.State, stackNa
 		if !isOwned || !slices.ContainsFunc(services, isNewerThanKept) || !slices.ContainsFunc(currentSources(st, name), isOutdated) {
 			continue
 		}
-		removed := &clusterpb.RemovedApplication{
-			Record: definition.AddTo(application.Of(st, name).Record(), st, name), At: timestamppb.Now(), Index: st.Index,
+		record := application.Of(st, name).Record()
+		if application.HasNoServices(record) {
+			continue // the remaining services have not run on the data
 		}
+		removed := &clusterpb.RemovedApplication{Record: definition.AddTo(record, st, name), At: timestamppb.Now(), Index: st.Index}
 		if err := s.update(ctx, st, name, func(set *clusterpb.BackupSet) { set.RemovedApplication = removed }); err != nil {
 			return err
 		}

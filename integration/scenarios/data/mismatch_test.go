@@ -122,6 +122,17 @@ func TestBackupAfterARestoreKeepsTheMismatch(t *testing.T) {
 			o.expectMatch(o.output("backup restore --dry-run shop_data", 0, ""))
 		})
 	})
+	t.Run("a later empty copy has the current release", func(t *testing.T) {
+		withReleasedStack(t, func(o *restoreOperator) {
+			restore(o)
+			time.Sleep(time.Hour)
+			o.do("service scale shop_db=0", "node update --availability pause w1", "node update --availability active w2")
+			o.do("volume choose --empty shop_data", "service scale shop_db=1")
+			time.Sleep(time.Minute)
+			backups := o.Repositories.Backups("/shop_data")
+			o.expectMatch(o.output("backup restore --dry-run shop_data "+backups[len(backups)-1].GetId(), 0, ""))
+		})
+	})
 	t.Run("the next backup has the current release", func(t *testing.T) {
 		withReleasedStack(t, func(o *restoreOperator) {
 			restore(o)

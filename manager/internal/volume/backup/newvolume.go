@@ -53,9 +53,13 @@ func (inv *inventory) awaitsStartup(s *source) bool {
 // recovery would otherwise find only the backups of the data that was given up.
 func (inv *inventory) hasReceivedData(s *source) bool {
 	v, _ := inv.st.Volume(s.name)
-	isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && v.GetRestore().GetNodeId() == s.node.GetId()
 	hasArrived := v.GetMove().GetPhase() == volume.Done && v.GetMove().GetTarget() == s.node.GetId()
-	return isRestored || hasArrived
+	return s.isRestored(v) || hasArrived
+}
+
+// isRestored reports whether the volume's last restore has filled the copy on the source's node.
+func (s *source) isRestored(v *clusterpb.Volume) bool {
+	return v.GetRestore().GetPhase() == volume.RestoreDone && v.GetRestore().GetNodeId() == s.node.GetId()
 }
 
 // awaitsDeploy reports whether a restore has created a stack's volume that no service mounts yet. A backup would have no

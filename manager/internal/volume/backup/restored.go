@@ -14,7 +14,6 @@ import (
 	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/manager/internal/volume/definition"
 	nodepb "github.com/muster/muster/proto/node/v1"
-	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -22,7 +21,7 @@ import (
 // services.
 func (s *source) followsMismatch(st *state.State, at time.Time) bool {
 	v, _ := st.Volume(s.name)
-	isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && !v.GetChoice().GetFailover()
+	isRestored := s.isRestored(v) && !v.GetChoice().GetFailover()
 	isNew := at.Sub(s.copy.GetCreatedAt().AsTime()).Abs() < followUpAge
 	return isRestored && isNew && v.GetRestore().GetMismatch() != ""
 }

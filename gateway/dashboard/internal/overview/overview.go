@@ -66,12 +66,12 @@ func loadOverview(ctx context.Context, r *ui.Request, s *ui.Subject) (any, error
 	if err := cmp.Or(servicesErr, tasksErr); err != nil {
 		return nil, err
 	}
-	parts.Go(func() { node.AddChips(ctx, r, o.Nodes) })
+	o.Total, o.Counts = node.TotalOf(r, allNodes), counts(o.Health, allServices, allNodes)
+	parts.Go(func() { node.AddChips(ctx, r, o.Nodes) }) // writes to the first rows of allNodes
 	parts.Go(func() {
 		allStacks, err := stack.Rows(ctx, r, allServices)
 		o.Stacks, o.StacksErr = ui.First(overviewRows, allStacks), err
 	})
-	o.Total, o.Counts = node.TotalOf(r, allNodes), counts(o.Health, allServices, allNodes)
 	return o, nil
 }
 

@@ -34,6 +34,8 @@ type Stats struct {
 	// is set if a write hangs or the last write failed.
 	DiskLatency time.Duration
 	DiskErr     error
+	// LastWrite is the latency of the newest of the Writes.
+	LastWrite time.Duration
 }
 
 // StatsOf returns the metrics of a member. It waits for neither raft nor the disk.
@@ -44,8 +46,8 @@ func StatsOf(s *Store) Stats {
 	}
 	return Stats{
 		DiskLatency: latency, DiskErr: err, LastLeader: s.raft.LastContact(), RecentElections: s.observedTransport.campaigns.count(),
-		LastQuorum: s.lastQuorum(),
-		Term:       s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
+		LastQuorum: s.lastQuorum(), LastWrite: s.compact.log.latest.last(),
+		Term: s.raft.CurrentTerm(), AppliedIndex: s.raft.AppliedIndex(), CommitIndex: s.raft.CommitIndex(), LastIndex: s.raft.LastIndex(),
 		LogBytes: s.compact.log.bytes(), Writes: s.compact.log.writes.Counts(),
 		Pending: s.proposals.pending.Load(), Proposals: s.proposals.took.Counts(),
 	}
@@ -89,6 +91,12 @@ func (w *latestWrites) record(took time.Duration, err error) {
 		w.fastest = took
 	}
 	w.count++
+}
+
+func (w *latestWrites) last() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.took[max(0, w.count-1)%len(w.took)]
 }
 
 func (w *latestWrites) summarySince(start time.Time) (median time.Duration, last error) {

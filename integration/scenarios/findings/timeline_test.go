@@ -287,3 +287,18 @@ func TestTimelineNeedsAFinalizedUpgradeForFindings(t *testing.T) {
 		expectTimeline(c, "app", "crash-loop", "the upgrade was finalized", "reboot node m1")
 	})
 }
+
+func TestElectionIsRecordedAfterAWaitingWriteOnSlowDisks(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 3, Faults: true}, func(_ context.Context, c *cluster.Cluster) {
+		o := scenario.Operator{Cluster: c}
+		for _, n := range c.Nodes {
+			n.Faults.Set(func(f *cluster.Condition) { f.DiskDelay = 300 * time.Millisecond })
+		}
+		leader := c.Leader()
+		follower := c.Others(leader)[0]
+		c.PowerOff(leader)
+		o.RunWithInput(follower.Name, "", "service create -d --name web --replicas 0 nginx", 0, "")
+		time.Sleep(time.Minute)
+		expectTimeline(c, "", "deploy service web", "leader node m. became the leader")
+	})
+}

@@ -30,6 +30,8 @@ const (
 	// attrLastLeader is the attribute of a leader's event that has the last time at which a leader is known to have existed.
 	attrLastLeader = "last-leader"
 	component      = "timeline"
+	// yieldWrites is the number of log writes for which a new leader records nothing, and maxYield limits that time.
+	yieldWrites, maxYield = 6, 2 * time.Second
 )
 
 // Recorder proposes the events that no change of the state causes.
@@ -104,6 +106,7 @@ func (r *Recorder) lastLeader(st *state.State) time.Time {
 
 // Lead records the election, and then the starts and the ends of findings until the term ends. It returns nil.
 func (r *Recorder) Lead(term context.Context, election []*raftpb.Change, w *findings.Watcher) error {
+	wait.Sleep(term, min(yieldWrites*raftstore.StatsOf(r.store).LastWrite, maxYield))
 	r.propose(term, election...)
 	t := newTracker()
 	w.Follow(term, func(current findings.Snapshot) bool {

@@ -92,7 +92,7 @@ $(BIN)/containerd-shim-runc-v2: $(RUNTIME_MODULE)
 # where the C libraries are.
 $(BIN)/runc: $(RUNTIME_MODULE) tools/with-libseccomp | setup-build
 	rm -f $@
-	cd cmd/runtime && CGO_ENABLED=1 ../../tools/with-libseccomp go build -tags 'seccomp runc_nocriu urfave_cli_no_docs osusergo netgo' \
+	cd cmd/runtime && CGO_ENABLED=1 ../../tools/with-libseccomp go build -tags 'seccomp runc_nocriu urfave_cli_no_template godbus_no_tcp osusergo netgo' \
 		-ldflags '-s -w -buildid= -linkmode external -extldflags -static' \
 		-o $(CURDIR)/$@ github.com/opencontainers/runc
 	@touch $@
@@ -244,7 +244,7 @@ uninstall: ## Remove the installed files, but keep /var/lib/muster.
 ARCHES := amd64 arm64
 CLIENTS := darwin-amd64 darwin-arm64 windows-amd64 windows-arm64
 NATIVE = $(shell PATH='$(PATH)' go env GOHOSTARCH)
-GOVULNCHECK := v1.10.0
+GOVULNCHECK := v1.11.0
 CC_amd64 := x86_64-linux-gnu-gcc
 CC_arm64 := aarch64-linux-gnu-gcc
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/muster/muster/dispatcher/mtls"
 	"github.com/muster/muster/internal/errtext"
+	"github.com/muster/muster/internal/httpproxy"
 	"github.com/muster/muster/internal/kube/kubename"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/proto/audit"
@@ -100,7 +101,7 @@ func isJWT(token string) bool { return strings.Count(token, ".") == 2 }
 // newProxy returns the handler that forwards requests, including upgrades to WebSocket and SPDY. If a response has no
 // Content-Length, as with a watch, the handler flushes after each write.
 func newProxy(transport http.RoundTripper, errorLog *log.Logger) http.Handler {
-	return &httputil.ReverseProxy{
+	proxy := &httputil.ReverseProxy{
 		Transport: transport, ErrorLog: errorLog,
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.Out.URL.Scheme, r.Out.URL.Host = "http", "muster-kube"
@@ -117,6 +118,7 @@ func newProxy(transport http.RoundTripper, errorLog *log.Logger) http.Handler {
 			writeStatus(w, http.StatusServiceUnavailable, "ServiceUnavailable", "muster-kube did not respond; see the daemon's log: "+err.Error())
 		},
 	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { httpproxy.Serve(proxy, w, r) })
 }
 
 // unavailable rejects a request that has had no effect. Retry-After makes Kubernetes' clients repeat it.

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httputil"
+
+	"github.com/muster/muster/internal/httpproxy"
 )
 
 // Proxy forwards the request through transport and streams the response back, including a protocol upgrade. The
@@ -26,6 +28,6 @@ func Proxy(ctx context.Context, c *Call, transport http.RoundTripper) (err error
 		ErrorLog:     slog.NewLogLogger(slog.DiscardHandler, slog.LevelDebug),
 	}
 	// Remove the server from the context, so that the proxy returns on a broken response instead of panicking.
-	proxy.ServeHTTP(c.w, c.Request.WithContext(context.WithValue(ctx, http.ServerContextKey, nil)))
+	httpproxy.Serve(&proxy, c.w, c.Request.WithContext(context.WithValue(ctx, http.ServerContextKey, nil)))
 	return err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/muster/muster/internal/httpproxy"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/wait"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -154,7 +155,7 @@ func (x *exchange) serveRoute(t *table) {
 		proxy := httputil.ReverseProxy{
 			Rewrite: x.rewrite, Transport: x, ModifyResponse: x.amend, ErrorHandler: x.fail, BufferPool: &x.buffers, ErrorLog: quiet,
 		}
-		proxy.ServeHTTP(&x.out, x.in)
+		httpproxy.Serve(&proxy, &x.out, x.in)
 	}
 }
 

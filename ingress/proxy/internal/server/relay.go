@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/ingress/internal/reserved"
+	"github.com/muster/muster/internal/httpproxy"
 	"github.com/muster/muster/internal/route/dashroute"
 )
 
@@ -200,7 +201,7 @@ func (x *exchange) dispatch(t *table) {
 			x.serve()
 		},
 	}
-	proxy.ServeHTTP(&x.out, x.in)
+	httpproxy.Serve(&proxy, &x.out, x.in)
 }
 
 // isRelayable reports whether the request is well-formed and not for the dashboard, whose backends are authenticated.

@@ -13,6 +13,8 @@ const (
 	maxConnections, maxConnectionsEach = 20000, 5000
 	maxHeader                          = 64 << 10
 	maxResponseHeader                  = 1 << 20
+	// maxHeaderLines leaves maxHeader as the only limit, because the shortest line has four bytes.
+	maxHeaderLines = maxHeader / 4
 	// headerTimeout limits the TLS handshake and the transfer of a request's header.
 	headerTimeout = 10 * time.Second
 	// stallTimeout limits the wait for a client to send the next part of a request body, or to accept the next part of
@@ -23,7 +25,7 @@ const (
 )
 
 // requestBody is a request's body that fails if the client stalls. It ignores Close, so that it can be sent to another
-// task after a failed connection attempt. ReverseProxy closes the underlying body.
+// task after a failed connection attempt. The server closes the underlying body.
 type requestBody struct {
 	body io.Reader
 	// control is nil for a gRPC call over HTTP/2, whose stream may be silent indefinitely.

@@ -109,7 +109,7 @@ func newPort(ctx context.Context, addr string, h http.Handler) *port {
 	p.server = &http.Server{
 		Addr: addr, Handler: http.HandlerFunc(counted), Protocols: protocols, ErrorLog: quiet,
 		BaseContext: func(net.Listener) context.Context { return requests }, ConnContext: withFront,
-		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
+		ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader, MaxHeaderValueCount: maxHeaderLines,
 	}
 	return p
 }

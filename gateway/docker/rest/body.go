@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/muster/muster/internal/text"
 )
 
 // maxBody limits a JSON body, in bytes. The largest bodies are base64-encoded configs.
@@ -112,9 +114,8 @@ func describeJSONError(err error) error {
 	case err == nil:
 		return nil
 	case isType:
-		// The path contains names of embedded Go structs, so only its last element is the client's
-		// field.
-		field := wrong.Field[strings.LastIndex(wrong.Field, ".")+1:]
+		// The path has the client's map keys, escaped as in a JSON pointer.
+		field := text.Clean(strings.NewReplacer("~1", "/", "~0", "~").Replace(wrong.Field), text.MaxObserved)
 		return Invalidf("invalid JSON: %s: expected %s, got %s", cmp.Or(field, "the body"), describeJSONType(wrong.Type), wrong.Value)
 	case strings.HasSuffix(err.Error(), " after top-level value"):
 		return Invalidf("invalid JSON: unexpected content after JSON: %v", err)

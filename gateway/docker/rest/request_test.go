@@ -76,6 +76,8 @@ var bodies = map[string]string{ // body to expected error
 
 	`{"Mode":{"Replicated":{"Replicas":-1}}}`: "Replicas: expected an unsigned 64-bit integer, got number -1",
 	`{"TaskTemplate":{"Networks":{}}}`:        "Networks: expected an array, got object",
+	`{"TaskTemplate":{"Networks":[1]}}`:       "TaskTemplate.Networks.0: expected an object, got number",
+	`{"Labels":{"example.org/team":1}}`:       "Labels.example.org/team: expected a string, got number",
 }
 
 func TestDecodeWarnsOfUnknownFields(t *testing.T) {

@@ -3,6 +3,7 @@ package restic
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -178,6 +179,23 @@ func TestDamagedCache(t *testing.T) {
 			f.expectOnly(second)
 		})
 	}
+}
+
+func TestDamagedSnapshotsDoNotHideTheOthers(t *testing.T) {
+	f := withRestic(t)
+	truncated, whole, overwritten := f.mustBackup(), f.mustBackup(), f.mustBackup()
+	f.sh(`cd "$REPO/snapshots"; truncate -s 100 "$2"; echo damage | dd of="$3" conv=notrunc; rm -r "$1/cache"`, f.dir, truncated.GetId(), overwritten.GetId())
+	listed, err := f.List(t.Context(), f.repo)
+	f.must(err)
+	unreadable := make(map[string]bool)
+	for _, b := range listed {
+		unreadable[b.GetId()] = Unreadable(b)
+	}
+	if want := map[string]bool{truncated.GetId(): true, whole.GetId(): false, overwritten.GetId(): true}; !maps.Equal(unreadable, want) {
+		t.Errorf("unreadable: %v, want %v", unreadable, want)
+	}
+	_, err = f.restore(whole)
+	f.must(err)
 }
 
 func TestDamagedRepository(t *testing.T) {

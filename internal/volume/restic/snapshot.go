@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -106,11 +107,7 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	if err != nil {
 		return nil, err
 	}
-	err = r.run(ctx, command{
-		args:   []string{"snapshots", "--no-lock"},
-		stdout: func(out io.Reader) error { return json.NewDecoder(out).Decode(&all) },
-	})
-	if err != nil {
+	if all, err = r.readableSnapshots(ctx); err != nil {
 		return nil, err
 	}
 	remaining, err := r.list(ctx, snapshotsDir) // a concurrent prune is not damage
@@ -131,6 +128,48 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	}
 	slices.SortStableFunc(all, func(a, b snapshot) int { return a.Time.Compare(b.Time) })
 	return all, nil
+}
+
+// unloadable matches restic's error for one snapshot, with the start of its ID.
+var unloadable = lazyregexp.New(`failed to load snapshot ([0-9a-f]{8})`)
+
+// readableSnapshots returns the snapshots that restic can load. restic fails at the first one that it cannot, so the
+// command is repeated with the IDs of the others.
+func (r *repository) readableSnapshots(ctx context.Context) (all []snapshot, err error) {
+	var ids, skipped []string
+	for {
+		err := r.run(ctx, command{
+			args:   append([]string{"snapshots", "--no-lock"}, ids...),
+			stdout: func(out io.Reader) error { return json.NewDecoder(out).Decode(&all) },
+		})
+		if err == nil {
+			return all, nil
+		}
+		failed := unloadable().FindStringSubmatch(err.Error())
+		if failed == nil || slices.Contains(skipped, failed[1]) || denial.MatchString(err.Error()) {
+			return nil, err
+		}
+		skipped = append(skipped, failed[1])
+		if ids, err = r.snapshotIDs(ctx, skipped); len(ids) == 0 {
+			return nil, err
+		}
+	}
+}
+
+// snapshotIDs returns the IDs of the snapshots, except those with one of the prefixes.
+func (r *repository) snapshotIDs(ctx context.Context, skipped []string) (ids []string, err error) {
+	names, err := r.list(ctx, snapshotsDir)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		id := filepath.Base(name)
+		isSkipped := slices.ContainsFunc(skipped, func(prefix string) bool { return strings.HasPrefix(id, prefix) })
+		if fileID.MatchString(id) && !isSkipped {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
 }
 
 // isManaged is false for a snapshot that a user has stored or altered with restic. It is neither listed nor deleted.

@@ -29,7 +29,25 @@ func seccompProfile(s *specs.Spec, c *clusterpb.ContainerSpec, m Machine) (*spec
 		if err != nil {
 			return nil, errtext.Invalidf("seccomp profile of the container: %v", err)
 		}
+		dropUnusedErrnos(profile)
 		return profile, nil
+	}
+}
+
+// dropUnusedErrnos removes the error numbers of the actions that return none, because runc rejects them. A copy of Docker's
+// profile keeps its defaultErrnoRet when a user changes the default action. The profile may be nil.
+func dropUnusedErrnos(profile *specs.LinuxSeccomp) {
+	if profile == nil {
+		return
+	}
+	returnsErrno := func(a specs.LinuxSeccompAction) bool { return a == specs.ActErrno || a == specs.ActTrace }
+	if !returnsErrno(profile.DefaultAction) {
+		profile.DefaultErrnoRet = nil
+	}
+	for i, rule := range profile.Syscalls {
+		if !returnsErrno(rule.Action) {
+			profile.Syscalls[i].ErrnoRet = nil
+		}
 	}
 }
 

@@ -23,7 +23,7 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 	decodeEnvFiles()
 	prepare, projectFlags := cmd.PersistentPreRunE, cmd.Flags()
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
-		if err := errors.Join(checkDotEnv(projectFlags), plugin.install(docker.ConfigFile())); err != nil {
+		if err := errors.Join(checkDotEnv(projectFlags), detachIfWaiting(cmd), plugin.install(docker.ConfigFile())); err != nil {
 			return err
 		}
 		if os.Getenv("MUSTER_STACK_BUILD") != "" { // the deploy has checked the files, and applies the keys that Compose warns about
@@ -33,4 +33,14 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 	}
 	explainInput(cmd, projectFlags)
 	return cmd
+}
+
+// detachIfWaiting makes "up --wait" imply --detach. Compose would also print the containers' logs, which scripts do not
+// expect.
+func detachIfWaiting(cmd *cobra.Command) error {
+	waits, _ := cmd.Flags().GetBool("wait") // most commands have no such flag
+	if cmd.Name() != "up" || !waits || cmd.Flags().Changed("detach") {
+		return nil
+	}
+	return cmd.Flags().Set("detach", "true")
 }

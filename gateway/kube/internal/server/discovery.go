@@ -14,7 +14,7 @@ import (
 
 const (
 	// minorVersion is the Kubernetes release whose API types are linked.
-	minorVersion = "37"
+	minorVersion = "38"
 	gitVersion   = "v1." + minorVersion + ".0+muster"
 
 	aggregatedType = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"

@@ -47,7 +47,10 @@ func common() []section {
 func workloads() []section {
 	return []section{
 		object[appsv1.Deployment](),
-		of[appsv1.DeploymentSpec](support("replicas selector template strategy minReadySeconds revisionHistoryLimit paused progressDeadlineSeconds")),
+		of[appsv1.DeploymentSpec](
+			support("replicas selector template strategy minReadySeconds revisionHistoryLimit paused progressDeadlineSeconds"),
+			reject("scheduling", "each pod is scheduled separately"),
+		),
 		of[appsv1.DeploymentStrategy](support("type rollingUpdate")),
 		of[appsv1.RollingUpdateDeployment](limit("maxSurge maxUnavailable", "see [Rollouts](#rollouts)")),
 		object[appsv1.StatefulSet](),

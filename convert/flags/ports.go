@@ -99,11 +99,11 @@ func parseShortPorts(s string) ([]*clusterpb.Port, error) {
 			return nil, err
 		}
 	}
-	host, target, found := cutLast(rest, ":")
+	host, target, found := strings.CutLast(rest, ":")
 	if !found {
 		host, target = "", rest
 	}
-	ip, published, hasIP := cutLast(host, ":")
+	ip, published, hasIP := strings.CutLast(host, ":")
 	if !hasIP {
 		ip, published = "", host
 	}
@@ -214,11 +214,4 @@ func parsePortMode(s string) (clusterpb.Port_Mode, error) {
 		return 0, errorf("mode %q is not supported: must be ingress or host", s)
 	}
 	return m, nil
-}
-
-func cutLast(s, sep string) (before, after string, found bool) {
-	if i := strings.LastIndex(s, sep); i >= 0 {
-		return s[:i], s[i+len(sep):], true
-	}
-	return s, "", false
 }

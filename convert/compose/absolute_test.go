@@ -184,6 +184,7 @@ func TestBindsOfTheClientsPaths(t *testing.T) {
 		{mounts: "{type: bind, source: '${HOME}/src/app/x', target: /a}, /LITERAL/y:/b", want: "volume ~/src/app/x, volume /HOME/y"},
 		{mounts: ".:/a, ~/a:/b, /c:/c", want: `volume \., volume ~/a, volume /c`},
 		{mounts: "~/data:/a", nodes: "/data", want: "host /HOME/data"},
+		{mounts: "~data:/a", nodes: "/data", want: "host /HOME/data"},
 		{mounts: "'${PWD}/conf:/a:ro'", files: "src/app/conf/a", want: "copy /a"},
 		{mounts: "'~/app/conf:/a:ro'", files: "app/conf/a", want: "error ~/app/conf exists only on this computer.*"},
 		{mounts: "~/token.json:/a", files: "token.json", want: "error ~/token.json exists only on this computer.*"},

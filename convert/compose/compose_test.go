@@ -128,3 +128,20 @@ func BenchmarkLoad(b *testing.B) {
 		must(compose.Load(b.Context(), compose.Options{Name: "s", Files: []string{"testdata/projects/voting.yaml"}}))
 	}
 }
+
+func TestQuotedTmpfsModeIsOctal(t *testing.T) {
+	for _, mode := range []string{"700", "0700", "0o700"} {
+		s := mustLoad(t, fromText(t.TempDir(), "services: {a: {image: a, volumes: [{type: tmpfs, target: /a, tmpfs: {mode: '"+mode+"'}}]}}"))
+		mount := s.Objects.GetServices()[0].GetSpec().GetTask().GetContainers()[0].GetMounts()[0]
+		if got := mount.GetTmpfs().GetMode(); got != 0o700 {
+			t.Errorf("%s is read as %#o", mode, got)
+		}
+	}
+}
+
+func TestJobExtendsAJob(t *testing.T) {
+	s := mustLoad(t, fromText(t.TempDir(), "jobs: {a: {image: tool, triggers: {manual: true}}, b: {extends: a}}"))
+	if got := s.Objects.GetServices()[1].GetSpec().GetTask().GetContainers()[0].GetImage(); got != "tool" {
+		t.Errorf("the second job has the image %q", got)
+	}
+}

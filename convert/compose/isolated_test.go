@@ -53,6 +53,7 @@ func TestIsolatedRejectsLocalFiles(t *testing.T) {
 		web + "    volumes: ['./app.env:/a:ro']":                                 `:4: services.web.volumes\S*` + reason,
 		web + "    volumes: ['~/app.env:/a']":                                    `:4: services.web.volumes\S*` + reason,
 		web + "    extends: {file: DIR/compose.yaml, service: base}":             `:4: services.web.extends.file` + reason,
+		"jobs:\n  j: {extends: {file: DIR/compose.yaml, service: base}}":         `:2: jobs.j.extends.file` + reason,
 		web + "    extends: {file: broken.yaml, service: base}":                  `:4: services.web.extends.file` + reason,
 		web + "    x-f: &f compose.yaml\n    extends: {file: *f, service: base}": reason,
 		web + "secrets: {a: {file: DIR/app.env}}":                                `:4: secrets.a.file` + reason,

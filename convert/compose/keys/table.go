@@ -97,6 +97,7 @@ func mounts() []Row {
 
 func workloads() []Row {
 	return []Row{
+		works("extends", "a service extends a service, and a job extends a job"),
 		works("profiles", "selected by --profile or COMPOSE_PROFILES"),
 		works("build", "runs only with --build; the default image name is STACK-SERVICE"),
 		works("depends_on.*.{condition,required}", "a dependency delays the first start and any update, but not restarts"),
@@ -134,7 +135,6 @@ func workloads() []Row {
 
 func services() []Row {
 	return []Row{
-		works("extends", ""),
 		works("deploy.{mode,replicas,labels,endpoint_mode} scale", ""),
 		works("deploy.{update,rollback}_config.{parallelism,delay,failure_action,monitor,max_failure_ratio,order}", ""),
 		works("deploy.restart_policy.{condition,delay,max_attempts,window}", ""),

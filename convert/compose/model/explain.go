@@ -31,7 +31,7 @@ func (m *Model) explain(err error) {
 	if found := match(`(?s)^(?:validating|failed to parse) (.+?): (.*)`); found != nil {
 		f.file, f.text = found[1], found[2]
 	}
-	if mayRead && strings.HasSuffix(f.text, "control characters are not allowed") { // an included file in UTF-16 without a byte order mark
+	if mayRead && strings.Contains(f.text, "control characters are not allowed") { // an included file in UTF-16 without a byte order mark
 		f.text = cmp.Or(textfile.RequirePlain(f.file), errors.New(f.text)).Error()
 	}
 	if found := match(`(?s)yaml.*\bline (\d+)(?:, column \d+)?: (.*)`); found != nil {

@@ -148,7 +148,7 @@ func (m *Model) merge(ctx context.Context, variables substitutions, more ...func
 		o.SkipNormalization = true // normalization adds keys that the user has not written
 		o.SkipInterpolation = m.options.SkipInterpolation
 		o.Interpolate.Substitute = variables.substitute
-		o.Interpolate.TypeCastMapping = withOneLetterVolumes(o.Interpolate.TypeCastMapping)
+		o.Interpolate.TypeCastMapping = withMountCasts(o.Interpolate.TypeCastMapping)
 		if m.options.Isolated {
 			o.SkipInclude, o.ResourceLoaders = true, []loader.ResourceLoader{noFiles{}}
 		}
@@ -167,7 +167,13 @@ func (m *Model) Workloads() []Value {
 func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupEnv(name) }
 
 // Abs returns the absolute form of a path in the model.
-func (m *Model) Abs(path string) string { return join(m.details.WorkingDir, paths.ExpandUser(path)) }
+// ~name is in the user's own home directory, like ~/name.
+func (m *Model) Abs(path string) string {
+	if rest, isInHome := strings.CutPrefix(path, "~"); isInHome {
+		return join(m.details.WorkingDir, filepath.Join(paths.ExpandUser("~"), rest))
+	}
+	return join(m.details.WorkingDir, path)
+}
 
 func join(dir, path string) string {
 	// Also check for a leading slash. On a Windows client, filepath.IsAbs is false for a node's absolute path such as

@@ -37,15 +37,19 @@ func (m *Model) hasBinds() bool {
 // drive. A bind from a drive has a second path, so it does not match.
 var oneLetterVolume = regexp.MustCompile(`^([a-zA-Z]):(/[^:]*)(?::([a-zA-Z,]+))?$`)
 
-// withOneLetterVolumes adds a conversion of such mounts to the long syntax. It must precede the merge, which would drop
-// one of two mounts that end in ":ro", because it takes that for their target.
-func withOneLetterVolumes(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
+// withMountCasts adds a conversion of such mounts to the long syntax. It must precede the merge, which would drop one of
+// two mounts that end in ":ro", because it takes that for their target. It also removes the prefix of a quoted tmpfs mode
+// such as "0o700", which compose-go rejects.
+func withMountCasts(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	casts = maps.Clone(casts)
 	for _, container := range []string{"services.*", "jobs.*", "services.*.pre_start.[]", "jobs.*.pre_start.[]"} {
 		casts[tree.NewPath(container, "volumes", tree.PathMatchList)] = expandOneLetterVolume
+		casts[tree.NewPath(container, "volumes", tree.PathMatchList, "tmpfs", "mode")] = trimOctalPrefix
 	}
 	return casts
 }
+
+func trimOctalPrefix(mode string) (any, error) { return strings.TrimPrefix(mode, "0o"), nil }
 
 func expandOneLetterVolume(short string) (any, error) {
 	parts := oneLetterVolume.FindStringSubmatch(short)

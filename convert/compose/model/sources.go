@@ -148,14 +148,14 @@ func (s *sources) find(v Value) []node {
 		return s.roots
 	case v.isItem:
 		return s.closestMatch(itemsOf(s.find(*v.parent)), v.raw)
-	case v.parent.path() == "services":
-		return s.withBases(nil, get(v.key, s.find(*v.parent)...))
+	case v.parent.path() == "services", v.parent.path() == "jobs":
+		return s.withBases(v.parent.path(), nil, get(v.key, s.find(*v.parent)...))
 	}
 	return get(v.key, s.find(*v.parent)...)
 }
 
-// withBases appends each service to the list "all", followed by the services that it extends.
-func (s *sources) withBases(all, services []node) []node {
+// withBases appends each service or job of a section to the list "all", followed by those that it extends.
+func (s *sources) withBases(section string, all, services []node) []node {
 	for _, service := range services {
 		if slices.Contains(all, service) {
 			continue
@@ -167,7 +167,7 @@ func (s *sources) withBases(all, services []node) []node {
 				docs = s.open(file[0])
 			}
 			for _, name := range longOrShort("service", extends) {
-				all = s.withBases(all, get(s.text(name), get("services", docs...)...))
+				all = s.withBases(section, all, get(s.text(name), get(section, docs...)...))
 			}
 		}
 	}

@@ -151,6 +151,7 @@ func TestScalars(t *testing.T) {
 		"duration, negative":         {parsed(Duration, "-5s"), duration},
 		"duration, below minimum":    {parsed(AtLeast(time.Hour), "59m"), "error: must be at least 1h0m0s"},
 		"words":                      {parsed(Words, `sh -c "echo a b"`), "[sh -c echo a b]"},
+		"words, continued line":      {parsed(Words, "a \\\nb"), "[a b]"},
 		"words, empty":               {parsed(Words, ""), "[]"},
 		"words, unclosed quote":      {parsed(Words, `sh "a`), "error: is not a command line: check its quotes"},
 		"words, array":               {parsed(Words, `["sh","-c","echo 'a b'"]`), `error: is an array: use shell syntax: sh -c 'echo '\''a b'\'''`},

@@ -63,6 +63,18 @@ func TestOversizedHeaderIsRejected(t *testing.T) {
 	})
 }
 
+func TestHeaderMayHaveManyLines(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := connect(t, http.NotFound)
+		go func() {
+			_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: shop.test\r\n"+strings.Repeat("A: b\r\n", 5000)+"\r\n")
+		}()
+		if line, err := bufio.NewReader(c).ReadString('\n'); !strings.Contains(line, " 404 ") {
+			t.Errorf("got %q, %v", line, err)
+		}
+	})
+}
+
 func TestOnlyAStalledBodyIsCutOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		received := make(chan int64)

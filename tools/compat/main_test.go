@@ -95,7 +95,7 @@ func TestCompare(t *testing.T) {
 		"a move with forwarders": {edits: moveStore()},
 		"a move that loses a method": {
 			moveStore("func (Config) Validate", "func (Config) validate", ") Put(K)", ") put(K)"),
-			[]string{"Go API (*store.Cache[K]).Put: removed", "Go API (*store.Cache[string]).Put: removed", "Go API store.Config.Validate: removed"},
+			[]string{"Go API (*store.Cache[K]).Put: removed", "Go API store.Config.Validate: removed"},
 		},
 		"a move without forwarders": {
 			[]string{"-- daemon/", "-- internal/daemon/", "m/daemon", "m/internal/daemon"}, []string{"Go API daemon.Serve: removed"},

@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/signal"
+	"syscall"
 
 	_ "github.com/containerd/containerd/api/types/runc/options"
 	"github.com/containerd/containerd/v2/cmd/containerd/command"
@@ -48,6 +50,11 @@ import (
 )
 
 func main() {
+	// Under nohup, each container would inherit the ignored signal, and its shell could not trap it. A caught signal is
+	// reset to its default in a child.
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	if err := command.App().Run(context.Background(), os.Args); err != nil {
 		fmt.Fprintf(os.Stderr, "containerd: %v\n", err)
 		os.Exit(1)

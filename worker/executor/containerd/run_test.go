@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -193,6 +194,8 @@ func TestCgroupLimits(t *testing.T) {
 }
 
 func TestExits(t *testing.T) {
+	signal.Ignore(syscall.SIGHUP) // as under nohup, which must not affect the containers
+	defer signal.Reset(syscall.SIGHUP)
 	n := startNode(t)
 	n.busybox(t, box)
 	n.busybox(t, "busybox:quit", func(c *v1.Config) { c.StopSignal = "SIGQUIT" })

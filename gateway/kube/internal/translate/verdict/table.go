@@ -81,7 +81,7 @@ func jobs() []section {
 			reject("scheduling", "pods are scheduled one by one"),
 		),
 		of[batchv1.PodFailurePolicy](support("rules")),
-		of[batchv1.PodFailurePolicyRule](support("action onExitCodes onPodConditions")),
+		of[batchv1.PodFailurePolicyRule](support("action onExitCodes onPodConditions"), ignore("name", "a failure's message does not name the rule")),
 		of[batchv1.PodFailurePolicyOnExitCodesRequirement](support("containerName operator values")),
 		of[batchv1.PodFailurePolicyOnPodConditionsPattern](
 			reject("type", "use DisruptionTarget").unless("DisruptionTarget"),

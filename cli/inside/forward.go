@@ -60,8 +60,8 @@ type portPair struct {
 
 func parsePortPair(arg string) (portPair, error) {
 	local, remote := arg, arg
-	if at := strings.LastIndex(arg, ":"); at >= 0 {
-		local, remote = arg[:at], arg[at+1:]
+	if before, after, found := strings.CutLast(arg, ":"); found {
+		local, remote = before, after
 	}
 	if local = strings.TrimPrefix(local, "localhost:"); !strings.Contains(local, ":") {
 		local = "127.0.0.1:" + local

@@ -54,7 +54,7 @@ func TestLoadExplainsDamage(t *testing.T) {
 	second := saved(t, ca.Issue("n1", mtlstest.Worker))
 	foreign := saved(t, other.Issue("n1", mtlstest.Worker))
 	endOfKey := bytes.Index(intact, []byte("-----BEGIN CERT"))
-	root := bytes.LastIndex(intact, []byte("-----BEGIN CERT"))
+	withoutRoot, _, _ := bytes.CutLast(intact, []byte("-----BEGIN CERT"))
 
 	tests := map[string]struct {
 		content []byte
@@ -63,11 +63,11 @@ func TestLoadExplainsDamage(t *testing.T) {
 		"empty":              {nil, "start with a private key"},
 		"truncated key":      {intact[:endOfKey/2], "start with a private key"},
 		"key only":           {intact[:endOfKey], "not PEM, or truncated"},
-		"root missing":       {intact[:root], "root certificate are required"},
+		"root missing":       {withoutRoot, "root certificate are required"},
 		"truncated root":     {intact[:len(intact)-30], "not PEM, or truncated"},
 		"zeros at the end":   {append(bytes.Clone(intact), make([]byte, 512)...), "not PEM, or truncated"},
 		"mismatched key":     {append(bytes.Clone(second[:bytes.Index(second, []byte("-----BEGIN CERT"))]), intact[endOfKey:]...), "does not match the private key"},
-		"mismatched root":    {append(bytes.Clone(intact[:root]), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
+		"mismatched root":    {append(bytes.Clone(withoutRoot), foreign[bytes.LastIndex(foreign, []byte("-----BEGIN CERT")):]...), "not signed by the accompanying root"},
 		"certificates first": {intact[endOfKey:], "start with a private key"},
 	}
 	for name, tt := range tests {

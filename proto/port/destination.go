@@ -43,11 +43,10 @@ func ParseDestination(s string) (Destination, error) {
 	if !given {
 		protocol = "tcp"
 	}
-	i := strings.LastIndexByte(rest, ':')
-	if i < 0 {
+	host, number, hasPort := strings.CutLast(rest, ":")
+	if !hasPort {
 		return wrong("it has no port")
 	}
-	host, number := rest[:i], rest[i+1:]
 	if inner, ok := strings.CutPrefix(host, "["); ok {
 		host = strings.TrimSuffix(inner, "]")
 		if a, err := netip.ParseAddr(host); err != nil || !a.Is6() || a.Zone() != "" || !strings.HasSuffix(inner, "]") {

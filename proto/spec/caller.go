@@ -34,13 +34,13 @@ func ParseCaller(s string) (*clusterpb.Caller, error) {
 	}
 	c := &clusterpb.Caller{From: s}
 	if _, isPrefix := prefixOf(s); !isPrefix {
-		if i := strings.LastIndex(s, ":"); i >= 0 {
-			number, name, hasProtocol := strings.Cut(s[i+1:], "/")
+		if caller, suffix, hasPort := strings.CutLast(s, ":"); hasPort {
+			number, name, hasProtocol := strings.Cut(suffix, "/")
 			n, err := strconv.ParseUint(number, 10, 16)
 			if err != nil || n == 0 {
 				return nil, wrong()
 			}
-			c.From, c.Port, c.Protocol = port.Unbracketed(s[:i]), uint32(n), clusterpb.Port_PROTOCOL_TCP
+			c.From, c.Port, c.Protocol = port.Unbracketed(caller), uint32(n), clusterpb.Port_PROTOCOL_TCP
 			if hasProtocol {
 				var known bool
 				if c.Protocol, known = port.ParseProtocol(name); !known {

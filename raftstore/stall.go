@@ -33,8 +33,8 @@ func (l watchedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft
 
 // StoreLogs implements raft.LogStore.
 func (l watchedLog) StoreLogs(entries []*raft.Log) error {
-	if n := len(entries); n > 0 {
-		l.quiet.beginWrite(entries[n-1].Index)
+	if len(entries) > 0 {
+		l.quiet.beginWrite(entries[len(entries)-1].Index)
 	}
 	defer l.stall.watch()()
 	return l.LogStore.StoreLogs(entries)

@@ -93,7 +93,7 @@ func disconnect(ctx context.Context, f *finder) {
 // with another manager.
 func order(local, silent string, managers []string) []string {
 	others := slices.Clone(managers)
-	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] }) //nolint:gosec // load balancing, not security-sensitive
+	rand.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	if i := slices.Index(others, silent); i >= 0 {
 		others = append(slices.Delete(others, i, i+1), silent)
 	}

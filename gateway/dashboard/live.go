@@ -101,7 +101,7 @@ func awaitChange(ctx context.Context, d time.Duration, wake <-chan struct{}) {
 // watch signals when the cluster has events that match the filters.
 func watch(ctx context.Context, req *ui.Request, filters []string) <-chan struct{} {
 	changed := wait.NewSignal()
-	signal := func(r *eventspb.WatchEventsResponse) error { //nolint:unparam // FollowEvents requires this signature
+	signal := func(r *eventspb.WatchEventsResponse) error {
 		if len(r.GetEvents()) > 0 {
 			changed.Notify()
 		}

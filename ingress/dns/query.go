@@ -117,7 +117,7 @@ func compose(q *dns.Msg, a names.Answer) *dns.Msg {
 	if a.Alias != nil {
 		m.Answer = []dns.RR{a.Alias}
 	}
-	rand.Shuffle(len(m.Answer), func(i, j int) { //nolint:gosec // load balancing, not security-sensitive
+	rand.Shuffle(len(m.Answer), func(i, j int) {
 		m.Answer[i], m.Answer[j] = m.Answer[j], m.Answer[i]
 	})
 	return m

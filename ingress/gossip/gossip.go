@@ -167,7 +167,7 @@ func (g *Gossip) rejoin(ctx context.Context, list *memberlist.Memberlist) {
 func (g *Gossip) contactSeeds(ctx context.Context, list *memberlist.Memberlist) {
 	const batch = 4
 	absent := g.seedsToContact()
-	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] }) //nolint:gosec // load balancing, not security-sensitive
+	rand.Shuffle(len(absent), func(i, j int) { absent[i], absent[j] = absent[j], absent[i] })
 	for len(absent) > 0 && ctx.Err() == nil {
 		next := absent[:min(batch, len(absent))]
 		if n, err := list.Join(next); err != nil {

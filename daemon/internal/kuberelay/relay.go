@@ -169,6 +169,6 @@ func (r *Relay) shuffledManagers() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	addrs := slices.Clone(r.managers)
-	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] }) //nolint:gosec // the order only spreads the load
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
 	return addrs
 }

@@ -37,7 +37,7 @@ func (s *server) download(ctx context.Context, name string) (path string, err er
 	defer cancel(nil)
 	stall := time.AfterFunc(stallTimeout, func() { cancel(fmt.Errorf("no data for %s", stallTimeout)) })
 	defer stall.Stop()
-	from := s.base.JoinPath(name)
+	from := s.base.JoinPath(name) //nolint:gosec // the name is a constant, or matches programFile
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, from.String(), nil)
 	if err != nil {
 		return "", err

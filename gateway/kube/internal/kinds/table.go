@@ -66,7 +66,7 @@ var table = []Resource{
 	entry[corev1.Node](corev1.SchemeGroupVersion, Nodes, "no", clusterScoped|readOnly, "status"),
 	entry[corev1.Pod](corev1.SchemeGroupVersion, Pods, "po", inAll, "status", "log", "exec", "attach", "portforward", "eviction"),
 	entry[corev1.Service](corev1.SchemeGroupVersion, Services, "svc", inAll, "status"),
-	entry[corev1.Endpoints](corev1.SchemeGroupVersion, Endpoints, "ep", 0), //nolint:staticcheck // kubectl describe still reads it
+	entry[corev1.Endpoints](corev1.SchemeGroupVersion, Endpoints, "ep", 0),
 	entry[corev1.ConfigMap](corev1.SchemeGroupVersion, ConfigMaps, "cm", 0),
 	entry[corev1.Secret](corev1.SchemeGroupVersion, Secrets, "", 0),
 	entry[corev1.PersistentVolumeClaim](corev1.SchemeGroupVersion, PersistentVolumeClaims, "pvc", 0, "status"),

@@ -208,8 +208,6 @@ func newSlice(svc *corev1.Service, id ...string) *discoveryv1.EndpointSlice {
 
 // renderEndpoints returns a Service's Endpoints. For a Service that selects no pods, it also returns an empty
 // EndpointSlice, as in Kubernetes.
-//
-//nolint:staticcheck // Endpoints is deprecated, but clients still read it
 func (s *State) renderEndpoints(key Key) []kinds.Object {
 	svc, ok := s.stored(key).(*corev1.Service)
 	written, _ := s.stored(Key{kinds.Endpoints, key.Namespace, key.Name}).(*corev1.Endpoints)

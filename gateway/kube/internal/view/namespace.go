@@ -67,8 +67,6 @@ func (s *State) namespaceObjects(n *corev1.Namespace) (list []kinds.Object) {
 
 // builtinService returns a Service with its Endpoints and EndpointSlice. The only endpoint is the cluster IP itself,
 // because pods cannot connect to the addresses of nodes.
-//
-//nolint:staticcheck // Endpoints is deprecated, but clients still read it
 func builtinService(b kubename.Service, meta metav1.ObjectMeta) []kinds.Object {
 	meta.Labels = b.Labels
 	svc := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{

@@ -49,7 +49,7 @@ func networkCells(obj kinds.Object, age elapsed) cells {
 	switch o := obj.(type) {
 	case *corev1.Service:
 		return serviceCells(o, age)
-	case *corev1.Endpoints: //nolint:staticcheck // deprecated, but clients still read it
+	case *corev1.Endpoints:
 		var addresses []string
 		for _, subset := range o.Subsets {
 			for _, a := range subset.Addresses {

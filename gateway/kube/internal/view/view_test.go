@@ -76,7 +76,7 @@ func TestCostFollowsTheChange(t *testing.T) {
 	if changes := w.tasks(u.GetTasks()[500]); len(changes) != 6 {
 		t.Errorf("one task update rendered %d objects, want 6", len(changes))
 	}
-	w.expectRow(get[*corev1.Endpoints](w, "web"), "10.1.0.1:80,10.1.0.2:80,10.1.0.3:80 + 996 more...") //nolint:staticcheck // still served
+	w.expectRow(get[*corev1.Endpoints](w, "web"), "10.1.0.1:80,10.1.0.2:80,10.1.0.3:80 + 996 more...")
 	if changes := w.apply(deploy(replicas+1, 2)); len(changes) != 5 {
 		t.Errorf("a new revision rendered %d objects, want the Deployment, two ReplicaSets, and the old and the new event", len(changes))
 	}

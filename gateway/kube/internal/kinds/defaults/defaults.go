@@ -27,7 +27,7 @@ func Set(obj runtime.Object) {
 		pod(&o.Spec)
 	case *corev1.Service:
 		service(&o.Spec)
-	case *corev1.Endpoints: //nolint:staticcheck // deprecated, but clients still write it
+	case *corev1.Endpoints:
 		for _, subset := range o.Subsets {
 			endpointPorts(subset.Ports)
 		}

@@ -20,7 +20,7 @@ func pod(spec *corev1.PodSpec) {
 				c.Resources.Requests = corev1.ResourceList{}
 			}
 			if _, ok := c.Resources.Requests[name]; !ok {
-				c.Resources.Requests[name] = limit.DeepCopy()
+				c.Resources.Requests[name] = limit
 			}
 		}
 		for i := range c.Ports {
@@ -38,7 +38,7 @@ func podSpec(spec *corev1.PodSpec) {
 	pointer(&spec.SecurityContext, corev1.PodSecurityContext{})
 	pointer(&spec.TerminationGracePeriodSeconds, corev1.DefaultTerminationGracePeriodSeconds)
 	// kube-apiserver keeps the deprecated alias equal to serviceAccountName.
-	alias := &spec.DeprecatedServiceAccount
+	alias := &spec.DeprecatedServiceAccount //nolint:staticcheck // clients still write it
 	value(&spec.ServiceAccountName, *alias)
 	*alias = spec.ServiceAccountName
 	eachContainer(spec, container)

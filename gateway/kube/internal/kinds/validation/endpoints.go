@@ -13,7 +13,7 @@ import (
 
 const maxSliceEndpoints, maxEndpointAddresses = 1000, 100
 
-func endpoints(r *report, e *corev1.Endpoints) { //nolint:staticcheck // deprecated, but clients still write it
+func endpoints(r *report, e *corev1.Endpoints) {
 	for i, subset := range e.Subsets {
 		path := field.NewPath("subsets").Index(i)
 		r.require(len(subset.Addresses)+len(subset.NotReadyAddresses) > 0, path, "must specify `addresses` or `notReadyAddresses`")

@@ -51,7 +51,7 @@ func object(r *report, obj metav1.Object, namespaced bool) {
 		pod(r, spec, &o.Spec)
 	case *corev1.Service:
 		service(r, spec, &o.Spec)
-	case *corev1.Endpoints: //nolint:staticcheck // deprecated, but clients still write it
+	case *corev1.Endpoints:
 		endpoints(r, o)
 	case *discoveryv1.EndpointSlice:
 		endpointSlice(r, o)

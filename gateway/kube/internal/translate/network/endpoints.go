@@ -17,7 +17,7 @@ import (
 )
 
 // Endpoints is the predecessor of EndpointSlice.
-type Endpoints = corev1.Endpoints //nolint:staticcheck // deprecated, but clients still write it
+type Endpoints = corev1.Endpoints
 
 // TakesAddresses reports whether a Service gets its endpoints from the Endpoints and EndpointSlices that users write.
 func TakesAddresses(svc *corev1.Service) bool {

@@ -61,7 +61,7 @@ func pullSecrets(spec *corev1.PodSpec, set *objects.Set) []corev1.LocalObjectRef
 }
 
 func accountName(spec *corev1.PodSpec) string {
-	return cmp.Or(spec.ServiceAccountName, spec.DeprecatedServiceAccount, "default")
+	return cmp.Or(spec.ServiceAccountName, spec.DeprecatedServiceAccount, "default") //nolint:staticcheck // clients still write the alias
 }
 
 // dockerLogin is an entry of Docker's config.json.

@@ -170,7 +170,7 @@ func networking() []section {
 		of[corev1.ServicePort](support("name protocol appProtocol port targetPort nodePort")),
 		of[corev1.SessionAffinityConfig](support("clientIP")),
 		of[corev1.ClientIPConfig](ignore("timeoutSeconds", "the affinity does not expire").unless("10800")),
-		object[corev1.Endpoints](accept("subsets")), //nolint:staticcheck // deprecated, but clients still write it
+		object[corev1.Endpoints](accept("subsets")),
 		object[discoveryv1.EndpointSlice](accept("endpoints ports"), reject("addressType", "use a Service of type ExternalName").unless("IPv4", "IPv6")),
 		object[networkingv1.NetworkPolicy](support("spec")),
 		of[networkingv1.NetworkPolicySpec](

@@ -1,6 +1,7 @@
 package compose_test
 
 import (
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -143,5 +144,18 @@ func TestJobExtendsAJob(t *testing.T) {
 	s := mustLoad(t, fromText(t.TempDir(), "jobs: {a: {image: tool, triggers: {manual: true}}, b: {extends: a}}"))
 	if got := s.Objects.GetServices()[1].GetSpec().GetTask().GetContainers()[0].GetImage(); got != "tool" {
 		t.Errorf("the second job has the image %q", got)
+	}
+}
+
+func TestTildeNameOfAnIncludedFileIsInTheHomeDirectory(t *testing.T) {
+	home, dir := t.TempDir(), t.TempDir()
+	t.Setenv("HOME", home)
+	included := filepath.Join(t.TempDir(), "x.yaml")
+	must(0, os.WriteFile(included, []byte("services: {a: {image: a, volumes: ['~data:/a', {type: bind, source: ~data, target: /b}]}}"), 0o644))
+	s := mustLoad(t, fromText(dir, "include: ["+included+"]"))
+	for _, m := range s.Objects.GetServices()[0].GetSpec().GetTask().GetContainers()[0].GetMounts() {
+		if got := m.GetBind().GetSource(); got != filepath.Join(home, "data") {
+			t.Errorf("the source of %s is %q", m.GetTarget(), got)
+		}
 	}
 }

@@ -66,3 +66,12 @@ func TestSecretWithForeignEncodingWarns(t *testing.T) {
 		}
 	}
 }
+
+func TestEnvFilesMayHaveSeparators(t *testing.T) {
+	project := files{
+		"compose.yaml": "services: {app: {image: app, environment: {A: $A}, env_file: app.env}}", ".env": "=====\nA=1\n", "app.env": "B=2\n::\n",
+	}
+	if got, warnings := loadProject(t, project, compose.Options{}); got != "A=1 B=2" || len(warnings) > 0 {
+		t.Errorf("got %q with warnings %q", got, warnings)
+	}
+}

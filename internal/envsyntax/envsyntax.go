@@ -1,4 +1,4 @@
-// Package envsyntax locates syntax errors in the env files of Compose.
+// Package envsyntax locates syntax errors in the env files of Compose, and removes the harmless ones.
 package envsyntax
 
 import (

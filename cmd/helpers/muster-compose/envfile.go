@@ -13,6 +13,7 @@ import (
 	"github.com/docker/cli/pkg/kvfile"
 	"github.com/spf13/pflag"
 
+	"github.com/muster/muster/internal/envsyntax"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
 )
@@ -33,7 +34,11 @@ func parseDotEnv(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) er
 			fmt.Fprintf(&earlier, `%s="${%s}" `, name, earlierPrefix+name)
 		}
 	}
-	parsed, err := dotenv.ParseWithLookup(io.MultiReader(&earlier, r), func(name string) (string, bool) {
+	content, err := io.ReadAll(r)
+	if err != nil {
+		return err
+	}
+	parsed, err := dotenv.UnmarshalWithLookup(earlier.String()+envsyntax.BlankNameless(string(content)), func(name string) (string, bool) {
 		if original, ok := strings.CutPrefix(name, earlierPrefix); ok {
 			return vars[original], true
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/dotenv"
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/muster/muster/internal/envsyntax"
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
@@ -23,7 +24,7 @@ const QuoteRemedy = "to keep the value as written, put it in single quotes"
 // EnvFile is a parsed file in the .env syntax of docker compose.
 type EnvFile struct {
 	Variables map[string]string
-	// Text is the content, without a byte order mark.
+	// Text is the content, without a byte order mark and without the lines that have no name.
 	Text string
 	// InvalidLine is the number of a line whose value is not UTF-8, or 0.
 	InvalidLine int
@@ -42,10 +43,10 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 	if err != nil {
 		return EnvFile{}, err
 	}
-	f := EnvFile{Text: string(content)}
+	f := EnvFile{Text: envsyntax.BlankNameless(string(content))}
 	// compose-go misreads a name without a value on an unterminated last line.
 	if f.Variables, err = dotenv.UnmarshalWithLookup(strings.TrimSuffix(f.Text, "\n")+"\n", lookup); err != nil {
-		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, atAssignment(content, err)))
+		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, atAssignment([]byte(f.Text), err)))
 	}
 	at, offset, defined := position{file: path, line: 1}, 0, make(types.Mapping)
 	for _, span := range assignment().FindAllStringIndex(f.Text, -1) {

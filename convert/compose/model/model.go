@@ -167,12 +167,8 @@ func (m *Model) Workloads() []Value {
 func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupEnv(name) }
 
 // Abs returns the absolute form of a path in the model.
-// ~name is in the user's own home directory, like ~/name.
 func (m *Model) Abs(path string) string {
-	if rest, isInHome := strings.CutPrefix(path, "~"); isInHome {
-		return join(m.details.WorkingDir, filepath.Join(paths.ExpandUser("~"), rest))
-	}
-	return join(m.details.WorkingDir, path)
+	return join(m.details.WorkingDir, paths.ExpandUser(inOwnHome(path)))
 }
 
 func join(dir, path string) string {

@@ -38,15 +38,28 @@ func (m *Model) hasBinds() bool {
 var oneLetterVolume = regexp.MustCompile(`^([a-zA-Z]):(/[^:]*)(?::([a-zA-Z,]+))?$`)
 
 // withMountCasts adds a conversion of such mounts to the long syntax. It must precede the merge, which would drop one of
-// two mounts that end in ":ro", because it takes that for their target. It also removes the prefix of a quoted tmpfs mode
-// such as "0o700", which compose-go rejects.
+// two mounts that end in ":ro", because it takes that for their target. It also rewrites what compose-go reads
+// differently: a quoted tmpfs mode such as "0o700", and a source such as ~name in an included file.
 func withMountCasts(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	casts = maps.Clone(casts)
 	for _, container := range []string{"services.*", "jobs.*", "services.*.pre_start.[]", "jobs.*.pre_start.[]"} {
-		casts[tree.NewPath(container, "volumes", tree.PathMatchList)] = expandOneLetterVolume
+		casts[tree.NewPath(container, "volumes", tree.PathMatchList)] = func(short string) (any, error) {
+			return expandOneLetterVolume(inOwnHome(short))
+		}
+		casts[tree.NewPath(container, "volumes", tree.PathMatchList, "source")] = func(source string) (any, error) {
+			return inOwnHome(source), nil
+		}
 		casts[tree.NewPath(container, "volumes", tree.PathMatchList, "tmpfs", "mode")] = trimOctalPrefix
 	}
 	return casts
+}
+
+// inOwnHome rewrites ~name to ~/name.
+func inOwnHome(path string) string {
+	if rest, isInHome := strings.CutPrefix(path, "~"); isInHome && rest != "" && !strings.ContainsAny(rest[:1], `/\:`) {
+		return "~/" + rest
+	}
+	return path
 }
 
 func trimOctalPrefix(mode string) (any, error) { return strings.TrimPrefix(mode, "0o"), nil }

@@ -20,6 +20,9 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 	})
 	cmd.Use, cmd.Short, cmd.Long = "compose [OPTIONS] COMMAND", "Run a compose file on this node", ""
 	frontend.Detach(cmd, "bridge") // this command converts projects to Kubernetes, using Docker Desktop's images
+	if up, _, err := cmd.Find([]string{"up"}); err == nil {
+		up.Flags().Lookup("wait").Usage = "Wait for services to be running|healthy. Implies detached mode."
+	}
 	decodeEnvFiles()
 	prepare, projectFlags := cmd.PersistentPreRunE, cmd.Flags()
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {

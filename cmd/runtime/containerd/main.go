@@ -50,11 +50,9 @@ import (
 )
 
 func main() {
-	// Under nohup, each container would inherit the ignored signal, and its shell could not trap it. A caught signal is
-	// reset to its default in a child.
-	if signal.Ignored(syscall.SIGHUP) {
-		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
-	}
+	// Go leaves these signals ignored if they were, as under nohup. Each container would inherit that, and its shell could
+	// not trap them. A caught signal is reset to its default in a child.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
 	if err := command.App().Run(context.Background(), os.Args); err != nil {
 		fmt.Fprintf(os.Stderr, "containerd: %v\n", err)
 		os.Exit(1)

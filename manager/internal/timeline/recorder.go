@@ -81,18 +81,29 @@ func touch(path string) error {
 	return os.Chtimes(path, time.Time{}, time.Now())
 }
 
-// Election returns the record that this manager has become the leader, for [Recorder.Lead]. It is empty in an older state
-// format. Call it before the term's first proposal.
-func (r *Recorder) Election() []*raftpb.Change {
+// Election is the record that this manager has become the leader.
+type Election struct {
+	// notes is empty in an older state format.
+	notes []*raftpb.Change
+	// delay lets the writes that have waited for a leader go first.
+	delay time.Duration
+}
+
+// Election returns the argument of [Recorder.Lead]. Call it before the term's first proposal.
+func (r *Recorder) Election() Election {
 	st := r.store.State()
 	if !feature.Timeline.In(st.Cluster()) {
-		return nil
+		return Election{}
 	}
+	delay := min(yieldWrites*raftstore.StatsOf(r.store).LastWrite, maxYield)
 	note := &eventspb.Note{Type: event.Node, Id: r.store.ID(), Action: event.Leader}
 	if at := r.lastLeader(st); !at.IsZero() {
 		note.Attributes = map[string]string{attrLastLeader: at.UTC().Format(time.RFC3339)}
+		if time.Since(at) >= minGap {
+			delay = 0 // the gap would be lost if the term ended first
+		}
 	}
-	return []*raftpb.Change{state.Note(note)}
+	return Election{[]*raftpb.Change{state.Note(note)}, delay}
 }
 
 // lastLeader returns the latest time before this term at which the cluster is known to have had a leader.
@@ -105,9 +116,9 @@ func (r *Recorder) lastLeader(st *state.State) time.Time {
 }
 
 // Lead records the election, and then the starts and the ends of findings until the term ends. It returns nil.
-func (r *Recorder) Lead(term context.Context, election []*raftpb.Change, w *findings.Watcher) error {
-	wait.Sleep(term, min(yieldWrites*raftstore.StatsOf(r.store).LastWrite, maxYield))
-	r.propose(term, election...)
+func (r *Recorder) Lead(term context.Context, election Election, w *findings.Watcher) error {
+	wait.Sleep(term, election.delay)
+	r.propose(term, election.notes...)
 	t := newTracker()
 	w.Follow(term, func(current findings.Snapshot) bool {
 		st := r.store.State()

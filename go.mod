@@ -5,6 +5,9 @@ go 1.27.0
 
 toolchain go1.27.5
 
+// On macOS and Windows, SSL_CERT_FILE must not replace the system's certificate authorities.
+godebug x509sslcertoverrideplatform=0
+
 require (
 	filippo.io/age v1.4.0
 	github.com/Microsoft/go-winio v0.6.4

@@ -4,6 +4,9 @@ go 1.27.0
 
 toolchain go1.27.5
 
+// On macOS and Windows, SSL_CERT_FILE must not replace the system's certificate authorities.
+godebug x509sslcertoverrideplatform=0
+
 require (
 	github.com/compose-spec/compose-go/v2 v2.18.0
 	github.com/containerd/containerd/api v1.12.0

@@ -4,6 +4,9 @@ go 1.27.0
 
 toolchain go1.27.5
 
+// On macOS and Windows, SSL_CERT_FILE must not replace the system's certificate authorities.
+godebug x509sslcertoverrideplatform=0
+
 require (
 	github.com/containerd/errdefs v1.0.0
 	github.com/evanphx/json-patch/v5 v5.9.11

@@ -111,6 +111,16 @@ func (s *Server) Connected(nodeID string) bool {
 	return sess != nil
 }
 
+// Contact returns when this manager last received a message from a node, and when the node's last silence ended; see
+// [lease.Table.Contact]. Both are the zero time unless this manager is the leader.
+func (s *Server) Contact(nodeID string) (last, resumed time.Time) {
+	t := s.leading()
+	if t == nil {
+		return time.Time{}, time.Time{}
+	}
+	return t.nodes.contact(nodeID)
+}
+
 // Load returns the number of sessions and the number of task and node statuses waiting to be
 // proposed. Both are 0 unless this manager is the leader.
 func (s *Server) Load() (sessions, statuses int) {

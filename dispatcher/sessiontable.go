@@ -132,6 +132,12 @@ func (r *sessionTable) recordContact(nodeID string) {
 	r.leases.Heard(nodeID, time.Now())
 }
 
+func (r *sessionTable) contact(nodeID string) (last, resumed time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.leases.Contact(nodeID)
+}
+
 func (r *sessionTable) recordQuorum(at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -27,6 +27,8 @@ type lease struct {
 	until time.Time
 	// heard is the time of the node's last message, or a later time before which the leader could not receive one.
 	heard time.Time
+	// resumed is the time of the last message that followed a missed heartbeat, or zero.
+	resumed time.Time
 	// left is when the node disconnected gracefully, or zero.
 	left time.Time
 	// excused is the end time of an outage during which the node could not have announced a stop. It is
@@ -100,6 +102,9 @@ func (l *Table) Heard(id string, now time.Time) {
 	n := l.nodes[id]
 	if n == nil || !n.connected {
 		return
+	}
+	if now.Sub(n.heard) > l.overdue() {
+		n.resumed = now
 	}
 	n.until, n.heard, l.leader.lastAnyContact = now.Add(l.Silence()), now, now
 	if id != l.leader.id {
@@ -188,6 +193,15 @@ func (l *Table) Absence(id string) (since time.Time, announced bool) {
 		return n.heard, n.announced
 	}
 	return time.Time{}, false
+}
+
+// Contact returns the time of a node's last message, and of the last one that followed a missed heartbeat. Both are zero
+// if the node is down, or has not connected in this term.
+func (l *Table) Contact(id string) (last, resumed time.Time) {
+	if n := l.nodes[id]; n != nil && !n.awaited {
+		return n.heard, n.resumed
+	}
+	return time.Time{}, time.Time{}
 }
 
 // Forget deletes the lease of a node that was marked down or removed.

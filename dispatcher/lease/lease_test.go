@@ -267,3 +267,27 @@ func TestSlowReconnects(t *testing.T) {
 	}
 	t.Error("the dead node's lease has not expired")
 }
+
+func TestContact(t *testing.T) {
+	start := time.Unix(1_000_000, 0)
+	at := func(seconds int) time.Time { return start.Add(time.Duration(seconds) * time.Second) }
+	ready := &clusterpb.Node{Id: "n", Status: &clusterpb.NodeStatus{State: clusterpb.NodeStatus_STATE_READY}}
+	l := New(slices.Values([]*clusterpb.Node{ready}), time.Second, start)
+	expect := func(when string, wantLast, wantResumed time.Time) {
+		t.Helper()
+		if last, resumed := l.Contact("n"); !last.Equal(wantLast) || !resumed.Equal(wantResumed) {
+			t.Errorf("%s: got %s and %s, want %s and %s", when, last, resumed, wantLast, wantResumed)
+		}
+	}
+	expect("before the first session", time.Time{}, time.Time{})
+	l.Connect("n", at(1))
+	l.Heard("n", at(2))
+	expect("with timely heartbeats", at(2), time.Time{})
+	l.Heard("n", at(4))
+	l.Heard("n", at(5))
+	expect("after a missed heartbeat", at(5), at(4))
+	l.Forget("n")
+	expect("while the node is down", time.Time{}, time.Time{})
+	l.Connect("n", at(20))
+	expect("after its return", at(20), at(20))
+}

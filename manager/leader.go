@@ -106,7 +106,9 @@ func (m *Manager) runAsLeader(term context.Context) error {
 	g.Go(func() error { return m.restores.Lead(term) })
 	g.Go(func() error { return m.autoscaler.Lead(term) })
 	g.Go(func() error {
-		return trafficcheck.Run(term, trafficcheck.Config{Store: m.cfg.Store, Node: m.cfg.Node, Log: m.cfg.Log.With("part", "traffic check")})
+		return trafficcheck.Run(term, trafficcheck.Config{
+			Store: m.cfg.Store, Node: m.cfg.Node, Contact: m.dispatcher.Contact, Log: m.cfg.Log.With("part", "traffic check"),
+		})
 	})
 	g.Go(func() error { return m.backups.Lead(term) })
 	g.Go(func() error { return m.volumeBackups.Lead(term) })

@@ -17,6 +17,21 @@ import (
 type part struct {
 	image, env, onFailure, extra string
 	replicas                     int
+	// node restricts the tasks to the node with that hostname.
+	node    string
+	monitor time.Duration
+}
+
+// deploy returns the value of the service's key "deploy".
+func (p part) deploy(defaultReplicas int) string {
+	update, placement := "failure_action: "+cmp.Or(p.onFailure, "rollback"), ""
+	if p.monitor != 0 {
+		update += ", monitor: " + p.monitor.String()
+	}
+	if p.node != "" {
+		placement = ", placement: {constraints: [node.hostname==" + p.node + "]}"
+	}
+	return fmt.Sprintf("{replicas: %d, update_config: {%s}%s}", cmp.Or(p.replicas, defaultReplicas), update, placement)
 }
 
 // layers is a stack in which the routed front forwards to api, and api to db. The worker has no listener.
@@ -30,7 +45,7 @@ func (l layers) file() string {
 	var file strings.Builder
 	add := func(name string, p part, replicas int, env, extra string) {
 		fmt.Fprintf(&file, "  %s:\n    image: %s\n    environment: [%s, %s]\n", name, cmp.Or(p.image, name+":1"), env, cmp.Or(p.env, "A=1"))
-		fmt.Fprintf(&file, "    deploy: {replicas: %d, update_config: {failure_action: %s}}\n", cmp.Or(p.replicas, replicas), cmp.Or(p.onFailure, "rollback"))
+		fmt.Fprintf(&file, "    deploy: %s\n", p.deploy(replicas))
 		fmt.Fprintf(&file, "    %s\n    %s\n", extra, p.extra)
 	}
 	file.WriteString("volumes: {data: {}}\nservices:\n")

@@ -91,7 +91,7 @@ func (d deploy) withoutGaps(t trial) (trial, gap) {
 	if t.overlapping {
 		return t, gap{}
 	}
-	gaps := slices.Clip(d.gaps())
+	gaps := append(slices.Clip(d.gaps()), d.loss.gap)
 	if t.route != "" {
 		gaps = append(gaps, d.gapOf(d.svc))
 	}
@@ -135,8 +135,10 @@ func (d deploy) verdict(t trial) *clusterpb.TrafficVerdict {
 	return v
 }
 
-// warmAt returns when the warm-up after the last gap of a neighbor ends. A neighbor that has failed has none.
-func (d deploy) warmAt() (at time.Time) {
+// warmAt returns when the warm-up after the last gap of a neighbor, or after the loss of a node, ends. A neighbor that has
+// failed has none.
+func (d deploy) warmAt() time.Time {
+	at := d.loss.warmAt()
 	for i, g := range d.gaps() {
 		if g.end.After(g.start) && !rollout.HasFailed(d.servers()[i].GetUpdate()) {
 			at = later(at, g.end.Add(guard.DefaultWarmUp))
@@ -153,6 +155,9 @@ func (d deploy) aftermath(t trial) *clusterpb.TrafficVerdict {
 	t, last := d.withoutGaps(t)
 	if last.isRecent(t.now) {
 		return nil
+	}
+	if !isFailed(t.stored) {
+		t.next = during(t.next, period{d.loss.warmAt(), t.now}, t.now)
 	}
 	v := nextAftermath(t.withoutWarmUp(), t.stored, t.now.Sub(d.svc.GetUpdate().GetCompletedAt().AsTime()))
 	if v != nil {

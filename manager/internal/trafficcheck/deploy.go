@@ -30,7 +30,9 @@ type deploy struct {
 	// servers returns the changed services for which isServer is true, and gaps their gaps, in the same order.
 	servers func() []*clusterpb.Service
 	gaps    func() []gap
-	now     time.Time
+	// loss is the zero value unless the deploy is being judged.
+	loss nodeLoss
+	now  time.Time
 }
 
 func deployOf(st *state.State, svc *clusterpb.Service, now time.Time) deploy {

@@ -44,8 +44,9 @@ type Store interface {
 type Config struct {
 	Store Store
 	// Node opens a connection to a node's control port, without waiting for it to be established.
-	Node func(id, addr string) (*grpc.ClientConn, error)
-	Log  *slog.Logger
+	Node    func(id, addr string) (*grpc.ClientConn, error)
+	Contact Contact
+	Log     *slog.Logger
 }
 
 // Run checks the updates of routed services and their stacks until ctx is done. It holds no connection while there is no such update.
@@ -128,6 +129,7 @@ type round struct {
 	usedPorts []uint32
 	// beforeDeploy are the responses on the service's own routes from before the first rollout of its deploy.
 	beforeDeploy []response
+	loss         nodeLoss
 }
 
 // size returns the number of responses.
@@ -158,7 +160,8 @@ func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Sign
 		st = c.Store.State()
 		if svc, _ = st.Service(serviceID); svc.GetSpecVersion() == measured {
 			now := time.Now()
-			r.own, r.others = p.responses(now), neighbors.responses(deployOf(st, svc, now))
+			d := deployOf(st, svc, now)
+			r.own, r.others, r.loss = p.responses(now), neighbors.responses(d), d.nodeLoss(c.Contact)
 			r.beforeDeploy = c.sharedPollerOf(serviceID).beforeDeploy(measured, now)
 			c.record(ctx, svc, nextStatus(st, svc, r, now))
 		}
@@ -192,21 +195,33 @@ func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time)
 	return format.Strip(st.Cluster(), status)
 }
 
-// nextVerdict returns the verdict to store, or nil. To keep raft writes few, the counts of an unchanged result are updated
-// only when they have doubled, and not after the update.
+// nextVerdict returns the verdict to store, or nil.
 func nextVerdict(st *state.State, svc *clusterpb.Service, r round, now time.Time) *clusterpb.TrafficVerdict {
-	u, d := svc.GetUpdate(), deployOf(st, svc, now)
+	d := deployOf(st, svc, now)
+	d.loss = r.loss
 	t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r)
-	switch {
-	case !hasEvidence:
+	if !hasEvidence {
 		return nil
-	case isInAftermath(u, now):
+	}
+	v := d.changedVerdict(t)
+	// While old tasks serve, the proxy sends them the requests that cannot reach a lost node.
+	if needsConfirmation := isFailed(v) && !t.overlapping; needsConfirmation && !isFailed(d.changedVerdict(d.loss.confirmed(t))) {
+		return nil
+	}
+	return v
+}
+
+// changedVerdict returns the verdict of a trial, or nil if the stored one stands. To keep raft writes few, the counts of an
+// unchanged result are updated only when they have doubled, and not after the update.
+func (d deploy) changedVerdict(t trial) *clusterpb.TrafficVerdict {
+	switch u := d.svc.GetUpdate(); {
+	case isInAftermath(u, d.now):
 		return d.aftermath(t)
 	case u.GetAutomaticRollback() || isFailed(t.stored):
 		return nil
 	}
 	var v *clusterpb.TrafficVerdict
-	if feature.NarrowGuards.In(st.Cluster()) {
+	if feature.NarrowGuards.In(d.st.Cluster()) {
 		v = d.verdict(t)
 	} else { // the status cannot record a warm-up
 		v = judge(t.evidence)

@@ -1,4 +1,4 @@
-// Package envsyntax locates syntax errors in the env files of Compose, and removes the harmless ones.
+// Package envsyntax locates the assignments and syntax errors in the env files of Compose, and removes harmless errors.
 package envsyntax
 
 import (

@@ -14,7 +14,6 @@ import (
 
 	"github.com/muster/muster/internal/envsyntax"
 	"github.com/muster/muster/internal/errtext"
-	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/internal/textfile"
 )
 
@@ -30,11 +29,6 @@ type EnvFile struct {
 	InvalidLine int
 }
 
-// assignment matches a comment or an assignment in an env file that compose-go has accepted. The
-// groups are the name, a quoted value, the text after the closing quote, and an unquoted value.
-var assignment = lazyregexp.New(`#.*|(?:export\s+)?([^\s=:#]+)[^\S\n]*[=:][^\S\n]*` +
-	`(?:((?s:"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'))(.*)|(.*))`)
-
 // ReadEnvFile parses the file at path. Errors use the "name" argument as the file name. Values can refer to the
 // variables from lookup and to earlier lines. ReadEnvFile warns about each value that loses text during parsing,
 // and appends the "remedy" argument to the warning.
@@ -48,37 +42,32 @@ func (m *Model) ReadEnvFile(path, name string, lookup dotenv.LookupFn, remedy st
 	if f.Variables, err = dotenv.UnmarshalWithLookup(strings.TrimSuffix(f.Text, "\n")+"\n", lookup); err != nil {
 		return EnvFile{}, cmp.Or(textfile.Check(name, content), EnvFileError(name, atAssignment([]byte(f.Text), err)))
 	}
-	at, offset, defined := position{file: path, line: 1}, 0, make(types.Mapping)
-	for _, span := range assignment().FindAllStringIndex(f.Text, -1) {
-		at.line, offset = at.line+strings.Count(f.Text[offset:span[0]], "\n"), span[0]
-		match := assignment().FindStringSubmatch(f.Text[span[0]:span[1]])
-		key := match[1]
-		if key == "" {
-			continue
+	defined := make(types.Mapping)
+	for _, a := range envsyntax.Assignments(f.Text) {
+		for _, loss := range describeLostText(a, chainLookups(lookup, defined.Resolve)) {
+			m.warn(position{file: path, line: a.Line}, fmt.Sprintf("the value of %s %s; %s", a.Name, loss, remedy))
 		}
-		for _, loss := range describeLostText(match, chainLookups(lookup, defined.Resolve)) {
-			m.warn(at, fmt.Sprintf("the value of %s %s; %s", key, loss, remedy))
-		}
-		if defined[key] = f.Variables[key]; !utf8.ValidString(defined[key]) {
-			f.InvalidLine = at.line
+		defined[a.Name] = f.Variables[a.Name]
+		if !utf8.ValidString(defined[a.Name]) {
+			f.InvalidLine = a.Line
 		}
 	}
 	return f, nil
 }
 
-// describeLostText describes the text that the parser silently drops from an [assignment]. The descriptions
+// describeLostText describes the text that the parser silently drops from an assignment. The descriptions
 // never quote the value. They name a variable only if it is written in braces, because in a value such as pa$word the
 // apparent variable name is part of a password.
-func describeLostText(match []string, lookup dotenv.LookupFn) (found []string) {
-	quoted, rest := match[2], strings.TrimSpace(match[3])
-	unquoted, comment, _ := strings.Cut(match[4], " #")
+func describeLostText(a envsyntax.Assignment, lookup dotenv.LookupFn) (found []string) {
+	rest := strings.TrimSpace(a.AfterQuote)
+	unquoted, comment, _ := strings.Cut(a.Unquoted, " #")
 	if rest != "" && rest[0] != '#' {
 		found = append(found, "ends at its closing quote, before the end of the line")
 	}
 	if comment != "" && !strings.ContainsAny(comment[:1], " \t\r#") {
 		found = append(found, `ends at " #", which starts a comment`)
 	}
-	value := quoted + unquoted
+	value := a.Quoted + unquoted
 	_, _ = dotenv.UnmarshalWithLookup("X="+value, func(name string) (string, bool) { // the file has already parsed without error
 		result, ok := lookup(name)
 		switch {

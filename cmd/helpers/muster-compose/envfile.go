@@ -27,16 +27,12 @@ const earlierPrefix = "__muster_earlier_"
 // parseDotEnv adds the variables of a file to vars, which holds those of earlier files. As in Compose, an interpolation
 // prefers lookup, then the file's preceding lines, then vars. The library's parser accepts no initial variables, so
 // they are assigned at the start of the first line, which keeps the line numbers in errors.
-func parseDotEnv(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error {
+func parseDotEnv(content []byte, vars map[string]string, lookup dotenv.LookupFn) error {
 	var earlier bytes.Buffer
 	for name := range vars {
 		if variableName.MatchString(name) {
 			fmt.Fprintf(&earlier, `%s="${%s}" `, name, earlierPrefix+name)
 		}
-	}
-	content, err := io.ReadAll(r)
-	if err != nil {
-		return err
 	}
 	parsed, err := dotenv.UnmarshalWithLookup(earlier.String()+envsyntax.BlankNameless(string(content)), func(name string) (string, bool) {
 		if original, ok := strings.CutPrefix(name, earlierPrefix); ok {
@@ -50,11 +46,11 @@ func parseDotEnv(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) er
 
 // decodeEnvFiles replaces Compose's parsers of env_file and label_file with parsers that decode the file first.
 func decodeEnvFiles() {
-	register := func(format string, parse func(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error) {
+	register := func(format string, parse func(content []byte, vars map[string]string, lookup dotenv.LookupFn) error) {
 		dotenv.RegisterFormat(format, func(r io.Reader, name string, vars map[string]string, lookup func(string) (string, bool)) error {
 			data, err := io.ReadAll(r)
 			if err == nil {
-				err = parse(bytes.NewReader(textfile.Decode(data)), vars, lookup)
+				err = parse(textfile.Decode(data), vars, lookup)
 			}
 			if err != nil {
 				return fmt.Errorf("failed to read %s: %w", name, err)
@@ -63,8 +59,8 @@ func decodeEnvFiles() {
 		})
 	}
 	register(dotenv.DotEnv, parseDotEnv)
-	register("raw", func(r io.Reader, vars map[string]string, lookup dotenv.LookupFn) error {
-		lines, err := kvfile.ParseFromReader(r, lookup)
+	register("raw", func(content []byte, vars map[string]string, lookup dotenv.LookupFn) error {
+		lines, err := kvfile.ParseFromReader(bytes.NewReader(content), lookup)
 		for _, line := range lines {
 			key, value, _ := strings.Cut(line, "=")
 			vars[key] = value

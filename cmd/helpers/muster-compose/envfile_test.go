@@ -38,11 +38,11 @@ func TestEnvFileAfterAnEarlierFile(t *testing.T) {
 		got := map[string]string{"A": "old", "P": "old", "S": special, "EMPTY": "", "not a name": "kept"}
 		want := maps.Clone(got)
 		maps.Copy(want, changes)
-		if err := parseDotEnv(strings.NewReader(text), got, lookup); err != nil || !maps.Equal(got, want) {
+		if err := parseDotEnv([]byte(text), got, lookup); err != nil || !maps.Equal(got, want) {
 			t.Errorf("%q: got %q, %v, want %q", text, got, err, want)
 		}
 	}
-	err := parseDotEnv(strings.NewReader("A=1\nB C=2\n"), map[string]string{"S": special}, lookup)
+	err := parseDotEnv([]byte("A=1\nB C=2\n"), map[string]string{"S": special}, lookup)
 	if err == nil || !strings.HasPrefix(err.Error(), "line 2:") {
 		t.Errorf("an invalid second line: got %v", err)
 	}

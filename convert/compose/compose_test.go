@@ -159,3 +159,18 @@ func TestTildeNameOfAnIncludedFileIsInTheHomeDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestTildeNameOfAnotherFilesInputsIsInTheHomeDirectory(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	must(0, os.WriteFile(filepath.Join(home, "input"), []byte("A=1"), 0o600))
+	const other = "{services: {a: {image: a, env_file: ~input, secrets: [s], configs: [c]}}, secrets: {s: {file: ~input}}, configs: {c: {file: ~input}}}"
+	for _, main := range []string{
+		"include: [sub/other.yaml]",
+		"{services: {a: {extends: {file: sub/other.yaml, service: a}}}, secrets: {s: {file: ~input}}, configs: {c: {file: ~input}}}",
+	} {
+		if got, _ := loadProject(t, files{"compose.yaml": main, "sub/other.yaml": other}, compose.Options{}); got != "A=1" {
+			t.Errorf("%s: got %q", main, got)
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"github.com/containerd/log"
 
+	"github.com/muster/muster/internal/homepath"
 	"github.com/muster/muster/internal/textfile"
 	"github.com/muster/muster/internal/volume/project"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -168,7 +169,7 @@ func (m *Model) LookupEnv(name string) (string, bool) { return m.details.LookupE
 
 // Abs returns the absolute form of a path in the model.
 func (m *Model) Abs(path string) string {
-	return join(m.details.WorkingDir, paths.ExpandUser(inOwnHome(path)))
+	return join(m.details.WorkingDir, paths.ExpandUser(homepath.Rewrite(path)))
 }
 
 func join(dir, path string) string {

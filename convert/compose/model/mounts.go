@@ -9,6 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/interpolation"
 	"github.com/compose-spec/compose-go/v2/tree"
 
+	"github.com/muster/muster/internal/homepath"
 	"github.com/muster/muster/internal/volume/project"
 )
 
@@ -39,27 +40,17 @@ var oneLetterVolume = regexp.MustCompile(`^([a-zA-Z]):(/[^:]*)(?::([a-zA-Z,]+))?
 
 // withMountCasts adds a conversion of such mounts to the long syntax. It must precede the merge, which would drop one of
 // two mounts that end in ":ro", because it takes that for their target. It also rewrites what compose-go reads
-// differently: a quoted tmpfs mode such as "0o700", and a source such as ~name in an included file.
+// differently: a quoted tmpfs mode such as "0o700", and a path such as ~name in an included file.
 func withMountCasts(casts map[tree.Path]interpolation.Cast) map[tree.Path]interpolation.Cast {
 	casts = maps.Clone(casts)
+	maps.Copy(casts, homepath.Casts(func() {}))
 	for _, container := range []string{"services.*", "jobs.*", "services.*.pre_start.[]", "jobs.*.pre_start.[]"} {
 		casts[tree.NewPath(container, "volumes", tree.PathMatchList)] = func(short string) (any, error) {
-			return expandOneLetterVolume(inOwnHome(short))
-		}
-		casts[tree.NewPath(container, "volumes", tree.PathMatchList, "source")] = func(source string) (any, error) {
-			return inOwnHome(source), nil
+			return expandOneLetterVolume(homepath.RewriteMount(short))
 		}
 		casts[tree.NewPath(container, "volumes", tree.PathMatchList, "tmpfs", "mode")] = trimOctalPrefix
 	}
 	return casts
-}
-
-// inOwnHome rewrites ~name to ~/name.
-func inOwnHome(path string) string {
-	if rest, isInHome := strings.CutPrefix(path, "~"); isInHome && rest != "" && !strings.ContainsAny(rest[:1], `/\:`) {
-		return "~/" + rest
-	}
-	return path
 }
 
 func trimOctalPrefix(mode string) (any, error) { return strings.TrimPrefix(mode, "0o"), nil }

@@ -29,6 +29,7 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 	}
 	decodeEnvFiles()
 	prepare, projectFlags := cmd.PersistentPreRunE, cmd.Flags()
+	input := newProject(docker, projectFlags, plugin)
 	cmd.PersistentPreRunE = func(cmd *cobra.Command, args []string) error {
 		if err := errors.Join(checkDotEnv(projectFlags), detachIfWaiting(cmd), pinRemoveOrphans(cmd), plugin.install(docker.ConfigFile())); err != nil {
 			return err
@@ -38,6 +39,7 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 		}
 		return explain(prepare(cmd, args), projectFlags)
 	}
+	input.adjustBefore(cmd)
 	explainInput(cmd, projectFlags)
 	return cmd
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -21,7 +22,8 @@ import (
 // pluginName is the file that Compose looks for in the plugin directories of the docker CLI.
 const pluginName = metadata.NamePrefix + "buildx"
 
-// pluginDir is a temporary directory in which this binary has the name pluginName.
+// pluginDir is a temporary directory in which this binary has the name pluginName. It also contains the files that are
+// generated for Compose.
 type pluginDir struct{ path string }
 
 // install creates the directory and makes it the first plugin directory that Compose searches. config is not saved.
@@ -39,6 +41,16 @@ func (d *pluginDir) install(config *configfile.ConfigFile) error {
 		return os.Link(self, link+".exe")
 	}
 	return os.Symlink(self, link)
+}
+
+// write creates a file that only the user can read, and returns its path. pattern is that of [os.CreateTemp].
+func (d *pluginDir) write(pattern string, content []byte) (string, error) {
+	f, err := os.CreateTemp(d.path, pattern)
+	if err != nil {
+		return "", err
+	}
+	_, err = f.Write(content)
+	return f.Name(), errors.Join(err, f.Close())
 }
 
 func (d *pluginDir) remove() { _ = os.RemoveAll(d.path) }

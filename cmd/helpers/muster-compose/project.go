@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"os"
 
 	composecli "github.com/compose-spec/compose-go/v2/cli"
@@ -66,12 +67,40 @@ func (p *project) adjust(cmd *cobra.Command) error {
 	case isOneOf(cmd, nameCommands) && p.name() != "":
 		return nil
 	case isOneOf(cmd, labelCommands) && isSelectedByFlag:
-		return nil
+		return p.selectByName(p.name())
 	}
 	if err := p.copyStreams(); err != nil {
 		return err
 	}
-	return p.overrideHomePaths(cmd)
+	if err := p.overrideHomePaths(cmd); err != nil {
+		return err
+	}
+	if isOneOf(cmd, labelCommands) {
+		return p.ignoreBrokenFiles(cmd.Context())
+	}
+	return nil
+}
+
+// ignoreBrokenFiles selects the project that COMPOSE_PROJECT_NAME names if its files do not load. Compose does that only
+// for the default files.
+func (p *project) ignoreBrokenFiles(ctx context.Context) error {
+	name := os.Getenv(consts.ComposeProjectName)
+	isNamedByVariable := name != "" && name == p.name()
+	hasExplicitFiles := len(p.files.GetSlice()) > 0 || os.Getenv(consts.ComposeFilePath) != ""
+	if !isNamedByVariable || !hasExplicitFiles {
+		return nil
+	}
+	_, err := p.load(ctx)
+	if err == nil {
+		return nil
+	}
+	fmt.Fprintf(p.docker.Err(), "muster: warning: finding the project %s by its labels, because its files do not load: %v\n", name, err)
+	return p.selectByName(name)
+}
+
+// selectByName makes Compose find the project by its containers' labels, without reading a file.
+func (p *project) selectByName(name string) error {
+	return errors.Join(p.flags.Set("project-name", name), p.files.Replace(nil), os.Unsetenv(consts.ComposeFilePath))
 }
 
 func (p *project) flag(name string) string { return p.flags.Lookup(name).Value.String() }

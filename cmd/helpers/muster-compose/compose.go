@@ -37,10 +37,10 @@ func composeCommand(docker *command.DockerCli, plugin *pluginDir) *cobra.Command
 		if os.Getenv("MUSTER_STACK_BUILD") != "" { // the deploy has checked the files, and applies the keys that Compose warns about
 			_ = containerdlog.SetLevel("error") //nolint:forbidigo // configures the libraries' log
 		}
-		return explain(prepare(cmd, args), projectFlags)
+		return explain(input.exportDotEnv(func() error { return prepare(cmd, args) }), input)
 	}
 	input.adjustBefore(cmd)
-	explainInput(cmd, projectFlags)
+	explainInput(cmd, input)
 	return cmd
 }
 

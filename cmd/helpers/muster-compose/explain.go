@@ -9,10 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	composecli "github.com/compose-spec/compose-go/v2/cli"
 	"github.com/docker/cli/cli"
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
 
 	"github.com/muster/muster/internal/envsyntax"
@@ -29,22 +27,22 @@ var (
 )
 
 // explainInput makes the subcommands of cmd name the line and the cause of a syntax error in a compose file or an env
-// file. project has the flags that select the files.
-func explainInput(cmd *cobra.Command, project *pflag.FlagSet) {
+// file. input selects the files.
+func explainInput(cmd *cobra.Command, input *project) {
 	if run := cmd.RunE; run != nil {
-		cmd.RunE = func(cmd *cobra.Command, args []string) error { return explain(run(cmd, args), project) }
+		cmd.RunE = func(cmd *cobra.Command, args []string) error { return explain(run(cmd, args), input) }
 	}
 	for _, sub := range cmd.Commands() {
-		explainInput(sub, project)
+		explainInput(sub, input)
 	}
 }
 
 // explain keeps the exit status of err, which may be nil.
-func explain(err error, project *pflag.FlagSet) error {
+func explain(err error, input *project) error {
 	if err == nil {
 		return nil
 	}
-	message := explainYAML(correctEnvLine(err.Error()), project)
+	message := explainYAML(correctEnvLine(err.Error()), input)
 	if message == err.Error() {
 		return err
 	}
@@ -65,11 +63,11 @@ func correctEnvLine(message string) string {
 	return strings.Replace(message, found[0], fmt.Sprintf("failed to read %s: line %d: ", found[1], line), 1)
 }
 
-func explainYAML(message string, project *pflag.FlagSet) string {
+func explainYAML(message string, input *project) string {
 	if !invalidYAML.MatchString(message) {
 		return message
 	}
-	for _, path := range suspects(message, project) {
+	for _, path := range suspects(message, input) {
 		content := readAgain(path)
 		if p, found := yamlerr.Explain(content, checkSyntax); found {
 			return p.In(path).Error()
@@ -83,14 +81,11 @@ func explainYAML(message string, project *pflag.FlagSet) string {
 }
 
 // suspects returns the file that an error names, followed by the project's compose files.
-func suspects(message string, project *pflag.FlagSet) (paths []string) {
+func suspects(message string, input *project) (paths []string) {
 	if found := namedFile().FindStringSubmatch(message); found != nil {
 		paths = []string{found[1]}
 	}
-	files, _ := project.GetStringArray("file")
-	dir, _ := project.GetString("project-directory")
-	options, err := composecli.NewProjectOptions(files, composecli.WithWorkingDirectory(dir), composecli.WithOsEnv,
-		composecli.WithEnvFiles(), composecli.WithDotEnv, composecli.WithConfigFileEnv, composecli.WithDefaultConfigPath)
+	options, err := input.options()
 	if err != nil {
 		return paths
 	}

@@ -24,7 +24,10 @@ const pluginName = metadata.NamePrefix + "buildx"
 
 // pluginDir is a temporary directory in which this binary has the name pluginName. It also contains the files that are
 // generated for Compose.
-type pluginDir struct{ path string }
+type pluginDir struct {
+	path     string
+	hasFiles bool
+}
 
 // install creates the directory and makes it the first plugin directory that Compose searches. config is not saved.
 func (d *pluginDir) install(config *configfile.ConfigFile) error {
@@ -49,6 +52,7 @@ func (d *pluginDir) write(pattern string, content []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	d.hasFiles = true
 	_, err = f.Write(content)
 	return f.Name(), errors.Join(err, f.Close())
 }

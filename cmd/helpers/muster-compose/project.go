@@ -25,6 +25,8 @@ const (
 	nameCommands = "attach commit cp exec export images port stats top"
 	// labelCommands can work without files, on the containers that have the project's label.
 	labelCommands = "down events kill logs pause ps restart rm start stop unpause volumes wait"
+	// exitingCommands need only the project's name, and can end the process before the temporary directory is removed.
+	exitingCommands = "exec wait"
 )
 
 // project changes the flags and variables from which Compose loads a project, because its commands have no hook for
@@ -69,6 +71,9 @@ func (p *project) adjust(cmd *cobra.Command) error {
 	case isOneOf(cmd, labelCommands) && isSelectedByFlag:
 		return p.selectByName(p.name())
 	}
+	if err := p.removeSeparators(); err != nil {
+		return err
+	}
 	if err := p.copyStreams(); err != nil {
 		return err
 	}
@@ -76,9 +81,24 @@ func (p *project) adjust(cmd *cobra.Command) error {
 		return err
 	}
 	if isOneOf(cmd, labelCommands) {
-		return p.ignoreBrokenFiles(cmd.Context())
+		if err := p.ignoreBrokenFiles(cmd.Context()); err != nil {
+			return err
+		}
+	}
+	if isOneOf(cmd, exitingCommands) && p.temp.hasFiles {
+		return p.removeGeneratedFiles(cmd.Context())
 	}
 	return nil
+}
+
+// removeGeneratedFiles selects the project by its name, and removes the files, which may contain secrets.
+func (p *project) removeGeneratedFiles(ctx context.Context) error {
+	loaded, err := p.load(ctx)
+	if err != nil {
+		return nil //nolint:nilerr // Compose reports it
+	}
+	p.temp.remove()
+	return p.selectByName(loaded.Name)
 }
 
 // ignoreBrokenFiles selects the project that COMPOSE_PROJECT_NAME names if its files do not load. Compose does that only
@@ -112,6 +132,10 @@ func (p *project) name() string {
 
 // options selects the same input as Compose does.
 func (p *project) options(more ...composecli.ProjectOptionsFn) (*composecli.ProjectOptions, error) {
+	return p.optionsWith(composecli.WithDotEnv, more...)
+}
+
+func (p *project) optionsWith(readEnvFiles composecli.ProjectOptionsFn, more ...composecli.ProjectOptionsFn) (*composecli.ProjectOptions, error) {
 	defer silenceLog()()
 	insecure, _ := p.flags.GetStringArray("insecure-registry")
 	pwd, _ := os.Getwd() // a missing directory also fails the search for the files
@@ -121,8 +145,8 @@ func (p *project) options(more ...composecli.ProjectOptionsFn) (*composecli.Proj
 		composecli.WithEnv([]string{"PWD=" + cmp.Or(os.Getenv("PWD"), pwd)}), composecli.WithOsEnv,
 		composecli.WithResourceLoader(remote.NewGitRemoteLoader(p.docker, false)),
 		composecli.WithResourceLoader(remote.NewOCIRemoteLoader(p.docker, false, api.OCIOptions{InsecureRegistries: insecure})),
-		envFiles, composecli.WithDotEnv, composecli.WithConfigFileEnv, composecli.WithDefaultConfigPath,
-		envFiles, composecli.WithDotEnv, // the files may be in another directory, which has its own .env
+		envFiles, readEnvFiles, composecli.WithConfigFileEnv, composecli.WithDefaultConfigPath,
+		envFiles, readEnvFiles, // the files may be in another directory, which has its own .env
 		composecli.WithDefaultProfiles(p.profiles()...), composecli.WithName(p.flag("project-name")),
 	}, more...)...)
 }

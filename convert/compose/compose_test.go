@@ -174,3 +174,13 @@ func TestTildeNameOfAnotherFilesInputsIsInTheHomeDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorInAnExtendedJobNamesItsLine(t *testing.T) {
+	project := files{
+		"compose.yaml": "jobs:\n  b: {extends: {file: base.yaml, service: a}}\n",
+		"base.yaml":    "jobs:\n  a:\n    image: tool\n    triggers: {manual: true}\n    stop_signal: NONE\n",
+	}
+	if got, _ := loadProject(t, project, compose.Options{}); !strings.HasPrefix(got, "error: base.yaml:5: ") {
+		t.Errorf("got %q", got)
+	}
+}

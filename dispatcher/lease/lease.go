@@ -27,8 +27,9 @@ type lease struct {
 	until time.Time
 	// heard is the time of the node's last message, or a later time before which the leader could not receive one.
 	heard time.Time
-	// resumed is the time of the last message that followed a missed heartbeat, or zero.
-	resumed time.Time
+	// received is the time of the node's last message in this term, or zero. resumed is that of the last message that
+	// ended a silence.
+	received, resumed time.Time
 	// left is when the node disconnected gracefully, or zero.
 	left time.Time
 	// excused is the end time of an outage during which the node could not have announced a stop. It is
@@ -91,6 +92,9 @@ func (l *Table) Connect(id string, now time.Time) (back bool) {
 	if n.awaited {
 		n.awaited, l.leader.lastArrival = false, now
 	}
+	if n.announced { // the node was reachable while its daemon restarted
+		n.received = now
+	}
 	back = !n.left.IsZero()
 	n.connected, n.announced, n.left, n.excused = true, false, time.Time{}, time.Time{}
 	l.Heard(id, now)
@@ -103,9 +107,10 @@ func (l *Table) Heard(id string, now time.Time) {
 	if n == nil || !n.connected {
 		return
 	}
-	if now.Sub(n.heard) > l.overdue() {
+	if now.Sub(n.received) > l.overdue() {
 		n.resumed = now
 	}
+	n.received = now
 	n.until, n.heard, l.leader.lastAnyContact = now.Add(l.Silence()), now, now
 	if id != l.leader.id {
 		n.reprieve, l.leader.lastPeerContact = time.Time{}, now
@@ -195,11 +200,11 @@ func (l *Table) Absence(id string) (since time.Time, announced bool) {
 	return time.Time{}, false
 }
 
-// Contact returns the time of a node's last message, and of the last one that followed a missed heartbeat. Both are zero
-// if the node is down, or has not connected in this term.
+// Contact returns the time of a node's last message, and of the last one that ended a silence: a missed heartbeat, or the
+// time before the node's first session of this term. Both are zero if the node is down, or has had no such session.
 func (l *Table) Contact(id string) (last, resumed time.Time) {
-	if n := l.nodes[id]; n != nil && !n.awaited {
-		return n.heard, n.resumed
+	if n := l.nodes[id]; n != nil {
+		return n.received, n.resumed
 	}
 	return time.Time{}, time.Time{}
 }

@@ -110,23 +110,22 @@ func (d deploy) verdict(t trial) *clusterpb.TrafficVerdict {
 	t, last := d.withoutGaps(t)
 	isLong := last.isOpen && t.now.Sub(d.firstStart()) >= longGap
 	if last.isRecent(t.now) && !isLong && !guard.IsWarmingUp(t.stored) {
-		v := judge(t.evidence)
-		if isFailed(v) {
-			v.Result = clusterpb.TrafficVerdict_RESULT_NOT_JUDGED
-		}
-		v.Route, v.RetryAt = t.route, t.stored.GetRetryAt()
-		return v
+		return t.unjudged()
 	}
 	v := proto.CloneOf(t.verdict())
 	v.Route = t.route
 	if !isFailed(v) || t.overlapping {
 		return v
 	}
+	if predatesLoss := len(t.next) == 0 && !d.loss.gap.end.IsZero(); predatesLoss { // no request has repeated the stored errors
+		return t.unjudged()
+	}
 	// The clients of a neighbor need some time to reconnect, and the neighbor may warm up.
 	warmAt := d.warmAt()
 	if last.isRecent(t.now) || t.now.Add(-t.elapsed).Before(warmAt) || d.awaitsStatelessSuspect() {
 		v = t.waitingUntil(v, t.now.Add(firstRetry))
 		v.WarmUpEndsAt = timestamppb.New(later(warmAt, v.GetRetryAt().AsTime()))
+		v.OtherSuspects = d.loss.unserved
 	} else if t.route != "" {
 		v.OtherSuspects = d.otherSuspects()
 	} else {
@@ -135,10 +134,20 @@ func (d deploy) verdict(t trial) *clusterpb.TrafficVerdict {
 	return v
 }
 
+// unjudged returns a verdict that has the trial's counts, but does not fail the version.
+func (t trial) unjudged() *clusterpb.TrafficVerdict {
+	v := judge(t.evidence)
+	if isFailed(v) {
+		v.Result = clusterpb.TrafficVerdict_RESULT_NOT_JUDGED
+	}
+	v.Route, v.RetryAt = t.route, t.stored.GetRetryAt()
+	return v
+}
+
 // warmAt returns when the warm-up after the last gap of a neighbor, or after the loss of a node, ends. A neighbor that has
 // failed has none.
 func (d deploy) warmAt() time.Time {
-	at := d.loss.warmAt()
+	at := d.loss.warmAt
 	for i, g := range d.gaps() {
 		if g.end.After(g.start) && !rollout.HasFailed(d.servers()[i].GetUpdate()) {
 			at = later(at, g.end.Add(guard.DefaultWarmUp))
@@ -157,7 +166,7 @@ func (d deploy) aftermath(t trial) *clusterpb.TrafficVerdict {
 		return nil
 	}
 	if !isFailed(t.stored) {
-		t.next = during(t.next, period{d.loss.warmAt(), t.now}, t.now)
+		t.next = during(t.next, period{d.loss.warmAt, t.now}, t.now)
 	}
 	v := nextAftermath(t.withoutWarmUp(), t.stored, t.now.Sub(d.svc.GetUpdate().GetCompletedAt().AsTime()))
 	if v != nil {

@@ -13,52 +13,98 @@ import (
 // zero time if there was none in this term.
 type Contact func(nodeID string) (last, resumed time.Time)
 
-// nodeLoss describes the nodes through whose tasks the requests of a service may pass.
+// nodeLoss describes the nodes that run a service or another server of its stack, since the start of its rollout.
 type nodeLoss struct {
-	// gap ends when the last service has recovered from the loss of a node. Its start is not known.
+	// gap ends with the last silence of a node, or when each service has recovered from the loss of one. It has no start.
 	gap gap
-	// silence is the longest time since the last message of a node that is not down. Errors from that time may be the first
-	// sign of a loss.
-	silence time.Duration
+	// warmAt is when the warm-up after the last recovery ends.
+	warmAt time.Time
+	// unserved names the services that have had no serving task since they lost a node.
+	unserved []string
+	// isConfirmed is set if each node has sent a message since the version first seemed to fail.
+	isConfirmed bool
 }
 
-// nodeLoss returns the losses, since the start of the rollout, of the nodes that run the service or another server of its stack.
-func (d deploy) nodeLoss(contact Contact) (loss nodeLoss) {
-	for _, svc := range append(filter(d.neighbors, d.isServer), d.svc) {
-		one := d.nodeLossOf(svc, contact)
-		loss.gap = lastGap([]gap{loss.gap, one.gap})
-		loss.silence = max(loss.silence, one.silence)
+// lossWatch is the memory of one rollout about lost nodes. The state does not show a loss once the node is back or removed.
+type lossWatch struct {
+	specVersion uint64
+	// lostUntil has, by service ID, the last time at which a service lacked a task because of a lost node.
+	lostUntil map[string]time.Time
+	// resumedAt is the end of the last silence.
+	resumedAt time.Time
+	// failingSince is set while a failure awaits its confirmation.
+	failingSince time.Time
+}
+
+// observe updates the memory, and returns the losses up to the time of d.
+func (w *lossWatch) observe(d deploy, contact Contact) (loss nodeLoss) {
+	if w.lostUntil == nil || w.specVersion != d.svc.GetSpecVersion() {
+		*w = lossWatch{specVersion: d.svc.GetSpecVersion(), lostUntil: make(map[string]time.Time)}
 	}
+	contact = cached(contact)
+	loss.isConfirmed = !w.failingSince.IsZero()
+	var recoveredAt time.Time
+	for _, svc := range append(filter(d.neighbors, d.isServer), d.svc) {
+		h := d.hostsOf(svc, contact)
+		lostUntil := later(w.lostUntil[svc.GetId()], h.downAt)
+		// After a reboot, the old task seems to serve until its node reports it.
+		isRecovering := !h.downAt.IsZero() || d.now.Sub(lostUntil) < guard.DefaultWarmUp
+		if isRecovering && h.isUnserved {
+			lostUntil = d.now
+			loss.unserved = append(loss.unserved, svc.GetSpec().GetName())
+		}
+		w.lostUntil[svc.GetId()] = lostUntil
+		w.resumedAt = later(w.resumedAt, h.resumedAt)
+		recoveredAt = later(recoveredAt, lostUntil)
+		loss.isConfirmed = loss.isConfirmed && h.heardAt.After(w.failingSince)
+	}
+	loss.gap = gap{period: period{end: later(w.resumedAt, recoveredAt)}, isOpen: len(loss.unserved) > 0}
+	loss.warmAt = recoveredAt.Add(guard.DefaultWarmUp)
 	return loss
 }
 
-// nodeLossOf returns the losses of one service's nodes. The gap lasts until the node is down or back, and a task serves.
-func (d deploy) nodeLossOf(svc *clusterpb.Service, contact Contact) (loss nodeLoss) {
+// setFailing records whether a failure awaits its confirmation.
+func (w *lossWatch) setFailing(isFailing bool, now time.Time) {
+	switch {
+	case !isFailing:
+		w.failingSince = time.Time{}
+	case w.failingSince.IsZero():
+		w.failingSince = now
+	}
+}
+
+// hosts summarizes the nodes of one service's tasks.
+type hosts struct {
+	// heardAt is a time after which each node with a serving task has sent a message. A daemon that has announced its stop
+	// is exempt, because its tasks keep serving.
+	heardAt time.Time
+	// downAt is when a node was last marked down, and resumedAt when a silence last ended. Both are during the rollout.
+	downAt, resumedAt time.Time
+	// isUnserved is set if the service should have a serving task, and has none.
+	isUnserved bool
+}
+
+func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact) hosts {
 	tasks, start := d.tasksOf(svc), d.svc.GetUpdate().GetStartedAt().AsTime()
-	var lostAt, servesSince time.Time
-	isDown := false
+	h := hosts{heardAt: d.now, isUnserved: slices.ContainsFunc(tasks, lifecycle.Wanted)}
 	for _, t := range tasks {
 		n, _ := d.st.Node(t.GetNodeId())
-		last, silenceEnd := contact(t.GetNodeId())
-		if lifecycle.Down(n) {
-			silenceEnd = n.GetStatus().GetSince().AsTime()
+		last, resumed := contact(t.GetNodeId())
+		if since := n.GetStatus().GetSince().AsTime(); lifecycle.Down(n) && hasRunDuring(t, period{start, since}) {
+			h.downAt = later(h.downAt, since)
 		}
-		if lifecycle.TakesConnections(t, n) {
-			servesSince = earlier(servesSince, guard.ServingSince(t))
-			loss.silence = max(loss.silence, d.now.Sub(last))
+		if hasRunDuring(t, period{start, resumed}) {
+			h.resumedAt = later(h.resumedAt, resumed)
 		}
-		if hasRunDuring(t, period{start, silenceEnd}) {
-			lostAt = later(lostAt, silenceEnd)
-			isDown = isDown || lifecycle.Down(n)
+		if !lifecycle.TakesConnections(t, n) {
+			continue
+		}
+		h.isUnserved = false
+		if !n.GetStatus().GetAnnounced() && last.Before(h.heardAt) {
+			h.heardAt = last
 		}
 	}
-	switch isAwaited := servesSince.IsZero() && slices.ContainsFunc(tasks, lifecycle.Wanted); {
-	case isDown && isAwaited:
-		loss.gap.end, loss.gap.isOpen = d.now, true
-	case !lostAt.IsZero():
-		loss.gap.end = later(lostAt, servesSince)
-	}
-	return loss
+	return h
 }
 
 // hasRunDuring reports whether a task may have served at any time in a period.
@@ -68,16 +114,16 @@ func hasRunDuring(t *clusterpb.Task, p period) bool {
 	return p.end.After(p.start) && hasStarted && !wasStoppedEarlier
 }
 
-// warmAt returns when the warm-up after the last loss ends.
-func (l nodeLoss) warmAt() time.Time {
-	if l.gap.end.IsZero() {
-		return time.Time{}
+// cached calls contact once for each node, because it takes the lock that heartbeats need.
+func cached(contact Contact) Contact {
+	type times struct{ last, resumed time.Time }
+	known := make(map[string]times)
+	return func(nodeID string) (last, resumed time.Time) {
+		t, ok := known[nodeID]
+		if !ok {
+			t.last, t.resumed = contact(nodeID)
+			known[nodeID] = t
+		}
+		return t.last, t.resumed
 	}
-	return l.gap.end.Add(guard.DefaultWarmUp)
-}
-
-// confirmed returns a trial without the requests that may have failed because of a loss that is not detected yet.
-func (l nodeLoss) confirmed(t trial) trial {
-	t.next = without(t.next, func(r response) bool { return r.age < l.silence })
-	return t
 }

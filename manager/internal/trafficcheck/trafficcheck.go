@@ -143,7 +143,7 @@ func (r round) size() (n int) {
 }
 
 func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Signal) {
-	p, neighbors := newPoller(serviceID, c.nodes), new(stackWatch)
+	p, neighbors, losses := newPoller(serviceID, c.nodes), new(stackWatch), new(lossWatch)
 	defer p.calls.Wait()
 	polling, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -158,15 +158,24 @@ func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Sign
 		}
 		r, measured := round{usedPorts: p.usedPorts(polling, st, svc)}, svc.GetSpecVersion()
 		st = c.Store.State()
+		isUnconfirmed := false
 		if svc, _ = st.Service(serviceID); svc.GetSpecVersion() == measured {
 			now := time.Now()
 			d := deployOf(st, svc, now)
-			r.own, r.others, r.loss = p.responses(now), neighbors.responses(d), d.nodeLoss(c.Contact)
+			r.own, r.others = p.responses(now), neighbors.responses(d)
 			r.beforeDeploy = c.sharedPollerOf(serviceID).beforeDeploy(measured, now)
-			c.record(ctx, svc, nextStatus(st, svc, r, now))
+			if needsVerdict(st, svc, now) {
+				r.loss = losses.observe(d, c.Contact)
+			}
+			var status *clusterpb.UpdateStatus
+			status, isUnconfirmed = nextStatus(st, svc, r, now)
+			losses.setFailing(isUnconfirmed, now)
+			c.record(ctx, svc, status)
 		}
 		wait.Sleep(ctx, max(fastPoll, time.Duration(r.size())*timePerSample)-time.Since(start))
-		pause(ctx, pollInterval(svc.GetUpdate(), start)-time.Since(start), changed)
+		if !isUnconfirmed {
+			pause(ctx, pollInterval(svc.GetUpdate(), start)-time.Since(start), changed)
+		}
 	}
 }
 
@@ -179,41 +188,33 @@ func pause(ctx context.Context, d time.Duration, changed wait.Signal) {
 	}
 }
 
-// nextStatus returns the rollout's status with the results of a round.
-func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time) *clusterpb.UpdateStatus {
-	status := proto.CloneOf(svc.GetUpdate())
+// nextStatus returns the rollout's status with the results of a round. isUnconfirmed is set if it omits a failure that may be
+// the first sign of a lost node.
+func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time) (status *clusterpb.UpdateStatus, isUnconfirmed bool) {
+	status = proto.CloneOf(svc.GetUpdate())
 	status.UsedPorts = listening.Union(status.GetUsedPorts(), r.usedPorts)
 	if !needsVerdict(st, svc, now) {
-		return status
+		return status, false
 	}
 	if status.GetState() == clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED {
 		noteFailingVersions(status, svc.GetSpecVersion(), r.own)
 	}
-	if v := nextVerdict(st, svc, r, now); v != nil {
-		status.Traffic = v
-	}
-	return format.Strip(st.Cluster(), status)
-}
-
-// nextVerdict returns the verdict to store, or nil.
-func nextVerdict(st *state.State, svc *clusterpb.Service, r round, now time.Time) *clusterpb.TrafficVerdict {
 	d := deployOf(st, svc, now)
 	d.loss = r.loss
-	t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r)
-	if !hasEvidence {
-		return nil
+	if t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r); hasEvidence {
+		v := d.nextVerdict(t)
+		// While old tasks serve, the proxy sends them the requests that cannot reach a lost node.
+		isUnconfirmed = isFailed(v) && !t.overlapping && !r.loss.isConfirmed
+		if v != nil && !isUnconfirmed {
+			status.Traffic = v
+		}
 	}
-	v := d.changedVerdict(t)
-	// While old tasks serve, the proxy sends them the requests that cannot reach a lost node.
-	if needsConfirmation := isFailed(v) && !t.overlapping; needsConfirmation && !isFailed(d.changedVerdict(d.loss.confirmed(t))) {
-		return nil
-	}
-	return v
+	return format.Strip(st.Cluster(), status), isUnconfirmed
 }
 
-// changedVerdict returns the verdict of a trial, or nil if the stored one stands. To keep raft writes few, the counts of an
-// unchanged result are updated only when they have doubled, and not after the update.
-func (d deploy) changedVerdict(t trial) *clusterpb.TrafficVerdict {
+// nextVerdict returns the verdict to store, or nil. To keep raft writes few, the counts of an unchanged result are updated
+// only when they have doubled, and not after the update.
+func (d deploy) nextVerdict(t trial) *clusterpb.TrafficVerdict {
 	switch u := d.svc.GetUpdate(); {
 	case isInAftermath(u, d.now):
 		return d.aftermath(t)

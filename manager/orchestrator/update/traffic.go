@@ -64,6 +64,11 @@ func (p *planner) awaitsWarmUp() bool {
 		return false
 	}
 	p.wake(end)
+	if unserved := p.status.GetTraffic().GetOtherSuspects(); len(unserved) > 0 {
+		p.status.Blocked = guard.WithOverride(p.svc,
+			"requests have failed, but the cause may be the lost node of "+strings.Join(unserved, " or ")+", so the rollout waits")
+		return true
+	}
 	p.status.Blocked = "the first requests to the new tasks have failed, so they get time to warm up"
 	if at := p.status.GetTraffic().GetWarmUpEndsAt(); at != nil {
 		p.status.Blocked += " until " + at.AsTime().Format(time.DateTime+" MST")

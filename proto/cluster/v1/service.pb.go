@@ -4718,8 +4718,8 @@ type TrafficVerdict struct {
 	// route is set if the counts are those of a route to another service of the stack, and is that route's name. The counts
 	// then compare the time since the first new task began to serve with the time before.
 	Route string `protobuf:"bytes,20,opt,name=route,proto3" json:"route,omitempty"`
-	// other_suspects is set with route and FAILED. It names the other services that changed at the same time, and may
-	// have caused the errors too.
+	// other_suspects names the services that may have caused the errors too. With FAILED, these have changed at the same
+	// time. With WARMING_UP and RETRYING, they have lost a node, and may include the service itself.
 	OtherSuspects []string `protobuf:"bytes,21,rep,name=other_suspects,json=otherSuspects,proto3" json:"other_suspects,omitempty"`
 	// rejected and previous_rejected are the compared responses with a 4xx status that do not count as errors.
 	Rejected         uint32 `protobuf:"varint,6,opt,name=rejected,proto3" json:"rejected,omitempty"`

@@ -93,8 +93,6 @@ func (d *diagnostics) read(r io.Reader, maxDelay time.Duration) error {
 			if delay, _ := time.ParseDuration(retry[1]); delay > maxDelay {
 				return failure("requests keep failing: " + d.retried)
 			}
-		case strings.HasPrefix(line, "could not load snapshots"): // restic would list none, and succeed
-			return failure(line)
 		default:
 			d.first = cmp.Or(d.first, line)
 		}

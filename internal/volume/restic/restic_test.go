@@ -101,7 +101,8 @@ func TestListReportsUnreadableSnapshots(t *testing.T) {
 
 func TestUnreadableRepositoryIsNotEmpty(t *testing.T) {
 	for want, script := range map[string]string{
-		"none of its backups": `echo []`, "timeout": `echo 'could not load snapshots: timeout' >&2; echo []`, "incomplete": `echo [`,
+		"none of its backups": `echo []`, "incomplete": `echo [`,
+		"timeout": `echo '{"message_type":"exit_error","code":1,"message":"timeout"}' >&2; exit 1`,
 	} {
 		f := withScript(t, script)
 		f.sh(`touch "$REPO/snapshots/$(printf %064d 0)"`)

@@ -103,14 +103,14 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	if err := r.probe(ctx); err != nil {
 		return nil, err
 	}
-	names, err := r.list(ctx, snapshotsDir)
+	ids, err := r.snapshotIDs(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if all, err = r.readableSnapshots(ctx); err != nil {
 		return nil, err
 	}
-	remaining, err := r.list(ctx, snapshotsDir) // a concurrent prune is not damage
+	remaining, err := r.snapshotIDs(ctx) // a concurrent prune is not damage
 	if err != nil {
 		return nil, err
 	}
@@ -118,8 +118,8 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	for _, s := range all {
 		readable[s.ID] = true
 	}
-	for _, name := range names {
-		if id := filepath.Base(name); !readable[id] && fileID.MatchString(id) && slices.Contains(remaining, name) {
+	for _, id := range ids {
+		if !readable[id] && slices.Contains(remaining, id) {
 			all = append(all, snapshot{ID: id, unreadable: true})
 		}
 	}
@@ -150,14 +150,14 @@ func (r *repository) readableSnapshots(ctx context.Context) (all []snapshot, err
 			return nil, err
 		}
 		skipped = append(skipped, failed[1])
-		if ids, err = r.snapshotIDs(ctx, skipped); len(ids) == 0 {
+		if ids, err = r.snapshotIDs(ctx, skipped...); len(ids) == 0 {
 			return nil, err
 		}
 	}
 }
 
 // snapshotIDs returns the IDs of the snapshots, except those with one of the prefixes.
-func (r *repository) snapshotIDs(ctx context.Context, skipped []string) (ids []string, err error) {
+func (r *repository) snapshotIDs(ctx context.Context, skipped ...string) (ids []string, err error) {
 	names, err := r.list(ctx, snapshotsDir)
 	if err != nil {
 		return nil, err

@@ -30,6 +30,9 @@ const (
 	ReasonNameTaken Reason = "NAME_TAKEN"
 	// ReasonPlatformMissing means that the node has the image, but not for the requested platform.
 	ReasonPlatformMissing Reason = "PLATFORM_MISSING"
+	// ReasonBackupUnreadable means that the snapshot file of a volume's backup is damaged. The other backups do not
+	// depend on that file.
+	ReasonBackupUnreadable Reason = "BACKUP_UNREADABLE"
 )
 
 // reasoned is an error with a reason. The state machine must not import this package, so its errors implement this

@@ -1,6 +1,7 @@
 package restic_test
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -43,8 +44,8 @@ func TestFormerRepositories(t *testing.T) {
 		t.Errorf("the check without any repository: %v", err)
 	}
 	first, second, _ := store(old, 1), store(old, 2), store(old, 3)
-	fake.DamageNewest("old")
 	must(engine.Prune(ctx, current, []string{first}))
+	fake.DamageNewest("old")
 	expect("0:true 2:true ") // the unreadable backup may be the newest
 
 	store(current, 4)
@@ -53,6 +54,10 @@ func TestFormerRepositories(t *testing.T) {
 	if err := engine.Restore(ctx, current, first, t.TempDir(), progress); !errdefs.IsNotFound(err) {
 		t.Errorf("the restore of a deleted backup: %v", err)
 	}
+	if err := engine.Check(ctx, current, 0); !errors.Is(err, restic.ErrUnreadable) {
+		t.Errorf("the check of a former repository with an unreadable backup: %v", err)
+	}
+	fake.RemoveUnreadable("old")
 	must(engine.Check(ctx, current, 0))
 	fake.Damage("old")
 	if err := engine.Check(ctx, current, 0); !errdefs.IsDataLoss(err) {

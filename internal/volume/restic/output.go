@@ -30,6 +30,7 @@ const maxLine, maxReason = 1 << 20, 500
 // message is a line of restic's JSON output.
 type message struct {
 	summary
+	checkSummary
 
 	Type          string `json:"message_type"`
 	BytesDone     int64  `json:"bytes_done"`
@@ -41,6 +42,12 @@ type message struct {
 	Error         struct {
 		Message string `json:"message"`
 	} `json:"error"`
+}
+
+// checkSummary is the result of "restic check".
+type checkSummary struct {
+	Errors      int      `json:"num_errors"`
+	BrokenPacks []string `json:"broken_packs"`
 }
 
 // messages returns a function that calls f for each line of output. A line of plain text has no Type.

@@ -36,8 +36,6 @@ type command struct {
 	dir string
 	// stdout reads the output, and may be nil. An error stops the process.
 	stdout func(io.Reader) error
-	// privateCache selects an empty cache, which is removed afterwards.
-	privateCache bool
 	// background lowers the CPU priority.
 	background bool
 	// streams is true if the output is the command's work. A slow reader of it is then not a stall.
@@ -58,7 +56,7 @@ func (r *repository) run(ctx context.Context, c command) error {
 	}
 	defer os.RemoveAll(tmp)
 	cache, stall := r.program.cacheDir(), r.program.stall
-	if c.privateCache {
+	if r.privateCache {
 		cache = tmp
 	}
 	ctx, abort := context.WithCancelCause(ctx)

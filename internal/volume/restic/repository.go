@@ -42,6 +42,8 @@ type repository struct {
 	shared       string
 	options, env []string
 	files        files
+	// privateCache gives each process an empty cache, which is removed afterwards.
+	privateCache bool
 }
 
 // files accesses a repository's files without restic. Names are relative to the repository.

@@ -36,9 +36,11 @@ type Engine interface {
 	// List returns the [Unreadable] backups, and then the complete ones, oldest first. A repository that was never
 	// initialized has none.
 	List(ctx context.Context, r *nodepb.Repository) ([]*nodepb.RepositoryBackup, error)
-	// Prune deletes the given backups and the incomplete ones, and then the data that no backup uses.
+	// Prune deletes the given backups and the incomplete ones, and then the data that no backup uses. If a
+	// backup is unreadable, it deletes nothing, and returns an [UnreadableError].
 	Prune(ctx context.Context, r *nodepb.Repository, ids []string) error
-	// Check verifies the repository's structure, and a random percentage of its data.
+	// Check verifies the repository's structure, and a random percentage of its data. It returns an
+	// [UnreadableError] if it finds no other damage.
 	Check(ctx context.Context, r *nodepb.Repository, percent uint32) error
 	// TempDir creates a directory on the node's disk. The caller removes it, or else the next daemon does.
 	TempDir() (string, error)
@@ -118,7 +120,7 @@ func (p *Program) Backup(ctx context.Context, r *nodepb.Repository, dir string, 
 		if err := repo.ensure(ctx); err != nil {
 			return err
 		}
-		return repo.runLocking(ctx, c)
+		return repo.backUp(ctx, c, b)
 	})
 	if err != nil {
 		return nil, err
@@ -195,15 +197,15 @@ func (p *Program) List(ctx context.Context, r *nodepb.Repository) (backups []*no
 	return backups, err
 }
 
-// Unreadable reports whether a listed backup is damaged so that only its ID is known.
-func Unreadable(b *nodepb.RepositoryBackup) bool { return b.GetAt() == nil }
-
 // Prune implements Engine.
 func (p *Program) Prune(ctx context.Context, r *nodepb.Repository, ids []string) error {
 	return p.write(ctx, r, func(repo *repository) error {
 		all, err := repo.snapshots(ctx)
 		if err != nil {
 			return err
+		}
+		if _, unreadable := splitIDs(all); len(unreadable) > 0 {
+			return UnreadableError(unreadable)
 		}
 		var expired []string
 		for _, s := range all {
@@ -229,7 +231,17 @@ func (p *Program) Check(ctx context.Context, r *nodepb.Repository, percent uint3
 		if err := repo.probe(ctx); err != nil {
 			return err
 		}
-		err := repo.runLocking(ctx, command{args: args, privateCache: true})
+		repo.privateCache = true // a cached copy would hide the damage of a file
+		var result checkSummary
+		err := repo.runLocking(ctx, command{args: args, stdout: messages(func(m message) error {
+			if m.Type == "summary" {
+				result = m.checkSummary
+			}
+			return nil
+		})})
+		if errdefs.IsDataLoss(err) {
+			return repo.narrowDamage(ctx, err, result)
+		}
 		if errors.Is(err, errWrongPassword) { // the password is derived, so it cannot be mistyped
 			return fmt.Errorf("it is damaged: its key file does not match the password: %w", errdefs.ErrDataLoss)
 		}

@@ -17,7 +17,6 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"github.com/muster/muster/internal/lazyregexp"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -126,12 +125,11 @@ func (r *repository) snapshots(ctx context.Context) (all []snapshot, err error) 
 	if len(readable) == 0 && len(all) > 0 {
 		return nil, fmt.Errorf("it is damaged: none of its backups can be read: %w", errdefs.ErrDataLoss)
 	}
-	slices.SortStableFunc(all, func(a, b snapshot) int { return a.Time.Compare(b.Time) })
+	slices.SortStableFunc(all, byTime)
 	return all, nil
 }
 
-// unloadable matches restic's error for one snapshot, with the start of its ID.
-var unloadable = lazyregexp.New(`failed to load snapshot ([0-9a-f]{8})`)
+func byTime(a, b snapshot) int { return a.Time.Compare(b.Time) }
 
 // readableSnapshots returns the snapshots that restic can load. restic fails at the first one that it cannot, so the
 // command is repeated with the IDs of the others.
@@ -145,11 +143,11 @@ func (r *repository) readableSnapshots(ctx context.Context) (all []snapshot, err
 		if err == nil {
 			return all, nil
 		}
-		failed := unloadable().FindStringSubmatch(err.Error())
-		if failed == nil || slices.Contains(skipped, failed[1]) || denial.MatchString(err.Error()) {
+		failed := unloadableID(err)
+		if failed == "" || slices.Contains(skipped, failed) {
 			return nil, err
 		}
-		skipped = append(skipped, failed[1])
+		skipped = append(skipped, failed)
 		if ids, err = r.snapshotIDs(ctx, skipped...); len(ids) == 0 {
 			return nil, err
 		}

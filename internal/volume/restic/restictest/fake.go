@@ -3,6 +3,7 @@ package restictest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -72,6 +73,13 @@ func (f *Fake) DamageNewest(suffix string) {
 	f.each(suffix, func(r *repository) {
 		last := len(r.backups) - 1
 		r.backups = slices.Insert(r.backups[:last], 0, backup{RepositoryBackup: &nodepb.RepositoryBackup{Id: r.backups[last].GetId()}})
+	})
+}
+
+// RemoveUnreadable deletes the unreadable backups in the repositories whose locations end with suffix.
+func (f *Fake) RemoveUnreadable(suffix string) {
+	f.each(suffix, func(r *repository) {
+		r.backups = slices.DeleteFunc(r.backups, func(b backup) bool { return restic.Unreadable(b.RepositoryBackup) })
 	})
 }
 
@@ -229,6 +237,9 @@ func (f *Fake) Mark(_ context.Context, r *nodepb.Repository, marks []*nodepb.Bac
 // Prune implements restic.Engine.
 func (f *Fake) Prune(_ context.Context, r *nodepb.Repository, ids []string) error {
 	return f.open(r, false, func(r *repository) error {
+		if err := r.checkReadable(); err != nil {
+			return err
+		}
 		r.backups = slices.DeleteFunc(r.backups, func(b backup) bool { return slices.Contains(ids, b.GetId()) })
 		return nil
 	})
@@ -236,7 +247,17 @@ func (f *Fake) Prune(_ context.Context, r *nodepb.Repository, ids []string) erro
 
 // Check implements restic.Engine.
 func (f *Fake) Check(_ context.Context, r *nodepb.Repository, _ uint32) error {
-	return f.open(r, false, (*repository).check)
+	return f.open(r, false, func(r *repository) error { return cmp.Or(r.check(), r.checkReadable()) })
+}
+
+func (r *repository) checkReadable() error {
+	var ids []string
+	for _, b := range r.backups {
+		if restic.Unreadable(b.RepositoryBackup) {
+			ids = append(ids, b.GetId())
+		}
+	}
+	return restic.UnreadableError(ids)
 }
 
 func (r *repository) check() error {

@@ -35,6 +35,8 @@ const (
 	BackupAttempt_FAILURE_UNVERIFIED BackupAttempt_Failure = 3
 	// INCONCLUSIVE: a check could not read the repository, and has found no damage.
 	BackupAttempt_FAILURE_INCONCLUSIVE BackupAttempt_Failure = 10
+	// UNREADABLE_BACKUP: a check or a cleanup has found a damaged snapshot file, and no other damage.
+	BackupAttempt_FAILURE_UNREADABLE_BACKUP BackupAttempt_Failure = 11
 )
 
 // Enum value maps for BackupAttempt_Failure.
@@ -45,13 +47,15 @@ var (
 		2:  "FAILURE_VANISHED",
 		3:  "FAILURE_UNVERIFIED",
 		10: "FAILURE_INCONCLUSIVE",
+		11: "FAILURE_UNREADABLE_BACKUP",
 	}
 	BackupAttempt_Failure_value = map[string]int32{
-		"FAILURE_UNSPECIFIED":  0,
-		"FAILURE_OTHER":        1,
-		"FAILURE_VANISHED":     2,
-		"FAILURE_UNVERIFIED":   3,
-		"FAILURE_INCONCLUSIVE": 10,
+		"FAILURE_UNSPECIFIED":       0,
+		"FAILURE_OTHER":             1,
+		"FAILURE_VANISHED":          2,
+		"FAILURE_UNVERIFIED":        3,
+		"FAILURE_INCONCLUSIVE":      10,
+		"FAILURE_UNREADABLE_BACKUP": 11,
 	}
 )
 
@@ -887,7 +891,7 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\x11s3_virtual_hosted\x18\t \x01(\bB\x04\xe0\xf9\x18\x03R\x0fs3VirtualHosted\x12\x1e\n" +
 	"\avolumes\x18\n" +
 	" \x01(\bB\x04\xe0\xf9\x18\x04R\avolumes\x12?\n" +
-	"\tretention\x18\x0f \x01(\v2\x1b.cluster.v1.BackupRetentionB\x04\xe0\xf9\x18\x05R\tretention\"\x8a\x04\n" +
+	"\tretention\x18\x0f \x01(\v2\x1b.cluster.v1.BackupRetentionB\x04\xe0\xf9\x18\x05R\tretention\"\xb0\x04\n" +
 	"\rBackupAttempt\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x1a\n" +
 	"\bhostname\x18\x02 \x01(\tR\bhostname\x12\x12\n" +
@@ -899,14 +903,15 @@ const file_cluster_v1_backup_proto_rawDesc = "" +
 	"\afailure\x18\x14 \x01(\x0e2!.cluster.v1.BackupAttempt.FailureB\x04\xe0\xf9\x18\x05R\afailure\x12?\n" +
 	"\vconsistency\x18\a \x01(\x0e2\x17.cluster.v1.ConsistencyB\x04\xe0\xf9\x18\x05R\vconsistency\x12\x1a\n" +
 	"\x05files\x18\x0f \x01(\x03B\x04\xe0\xf9\x18\x05R\x05files\x12-\n" +
-	"\x0fwaiting_backups\x18\x1e \x01(\rB\x04\xe0\xf9\x18\x06R\x0ewaitingBackups\"}\n" +
+	"\x0fwaiting_backups\x18\x1e \x01(\rB\x04\xe0\xf9\x18\x06R\x0ewaitingBackups\"\xa2\x01\n" +
 	"\aFailure\x12\x17\n" +
 	"\x13FAILURE_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rFAILURE_OTHER\x10\x01\x12\x14\n" +
 	"\x10FAILURE_VANISHED\x10\x02\x12\x16\n" +
 	"\x12FAILURE_UNVERIFIED\x10\x03\x12\x18\n" +
 	"\x14FAILURE_INCONCLUSIVE\x10\n" +
-	"\"\x95\x01\n" +
+	"\x12#\n" +
+	"\x19FAILURE_UNREADABLE_BACKUP\x10\v\x1a\x04\xe8\xf9\x18\a\"\x95\x01\n" +
 	"\x0fRetentionRecord\x126\n" +
 	"\acurrent\x18\x01 \x01(\v2\x1c.cluster.v1.RetentionSettingR\acurrent\x124\n" +
 	"\x06former\x18\x02 \x03(\v2\x1c.cluster.v1.RetentionSettingR\x06former\x12\x14\n" +

@@ -11,6 +11,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/finding"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
@@ -34,6 +35,8 @@ func classify(err error) clusterpb.BackupAttempt_Failure {
 		return clusterpb.BackupAttempt_FAILURE_UNVERIFIED
 	case errors.Is(err, errInconclusive):
 		return clusterpb.BackupAttempt_FAILURE_INCONCLUSIVE
+	case isUnreadable(err):
+		return clusterpb.BackupAttempt_FAILURE_UNREADABLE_BACKUP
 	}
 	return clusterpb.BackupAttempt_FAILURE_OTHER
 }
@@ -41,15 +44,15 @@ func classify(err error) clusterpb.BackupAttempt_Failure {
 // failedWith reports whether the last attempt has failed with an error.
 func failedWith(status *clusterpb.BackupStatus, err error) bool {
 	a := status.GetLastFailure()
-	if a.GetFailure() == clusterpb.BackupAttempt_FAILURE_UNSPECIFIED { // state format 4 has only the text
+	if a.GetFailure() == clusterpb.BackupAttempt_FAILURE_UNSPECIFIED { // the state format lacks the code
 		return status.GetFailures() > 0 && strings.Contains(a.GetErr(), err.Error())
 	}
 	return status.GetFailures() > 0 && a.GetFailure() == classify(err)
 }
 
-// isDamaged reports whether a check has found damage, and none has passed since.
+// isDamaged reports whether a check has found damage that new backups can share, and none has passed since.
 func isDamaged(set *clusterpb.BackupSet) bool {
-	return set.GetCheck().GetFailures() > 0 && !failedWith(set.GetCheck(), errInconclusive)
+	return set.GetCheck().GetFailures() > 0 && !failedWith(set.GetCheck(), errInconclusive) && !hasUnreadable(set)
 }
 
 // checkResult marks the error of a check that has found no damage. Such a check does not refute earlier damage.
@@ -59,6 +62,8 @@ func checkResult(set *clusterpb.BackupSet, err error) error {
 		return err
 	case isDamaged(set):
 		return fmt.Errorf("an earlier check has found damage, and this one did not finish: %w", err)
+	case hasUnreadable(set):
+		return fmt.Errorf("an earlier check has found that %w, and this one did not finish: %w", restic.ErrUnreadable, err)
 	}
 	return fmt.Errorf("%w: %w", errInconclusive, err)
 }
@@ -66,9 +71,20 @@ func checkResult(set *clusterpb.BackupSet, err error) error {
 // checkFinding advises a repair only for damage.
 func checkFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
 	f := failureFinding(set.GetName(), whypb.Cause_CAUSE_BACKUP_CHECK_FAILED, "the check of the backups", set.GetCheck())
-	if !isDamaged(set) {
+	switch {
+	case hasUnreadable(set):
+		f.Remedy = "New backups are not affected. Put back or delete the file, and repeat the check: muster volume backups check " + set.GetName()
+	case !isDamaged(set):
 		finding.Rate(f, finding.Unproven)
 		f.Remedy = "No damage was found, and the leader keeps trying. To repeat the check now: muster volume backups check " + set.GetName()
+	}
+	return f
+}
+
+func cleanupFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
+	f := failureFinding(set.GetName(), whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED, "the cleanup of the backups", set.GetCleanup())
+	if failedWith(set.GetCleanup(), restic.ErrUnreadable) {
+		f.Remedy = "No backup expires until you put back or delete the file. The leader keeps trying."
 	}
 	return f
 }
@@ -82,7 +98,8 @@ func (s *Scheduler) checkPresent(ctx context.Context, st *state.State, m *source
 		return err
 	}
 	evidence := repo.GetPath() + "/config"
-	if isDamaged(set) && !failedWith(m.series(st).GetStatus(), errVanished) {
+	needsRepair := isDamaged(set) || hasUnreadable(set)
+	if needsRepair && !failedWith(m.series(st).GetStatus(), errVanished) {
 		evidence = repository.PasswordFile(repo) // the user may have moved a damaged repository away
 	}
 	if found, err := s.cfg.Cluster.Has(ctx, st, evidence); err != nil || found {
@@ -142,18 +159,21 @@ func (s *source) awaitsRepair(st *state.State) bool {
 }
 
 // verify repeats the check of a damaged repository after a backup, which may have reused its data. Only the first of
-// several scheduled backups does, because the check downloads everything. The caller has the repository's lock.
+// several scheduled backups does, because the check downloads everything. An unreadable backup affects no other, so
+// only a user's backup repeats that check. The caller has the repository's lock.
 func (s *Scheduler) verify(ctx context.Context, inv *inventory, m *source, scheduled bool) error {
 	set, _ := state.BackupSet(inv.st, m.name)
 	repo, err := repository.Of(inv.st, destination(inv.st), m.name)
-	if err != nil || !isDamaged(set) {
+	needsCheck := isDamaged(set) || hasUnreadable(set) && !scheduled
+	if err != nil || !needsCheck {
 		return err
 	}
 	a := set.GetCheck().GetLastFailure()
 	if !scheduled || !m.awaitsRepair(inv.st) {
 		a, err = s.checkLocked(ctx, maintenance{inv, set, repo, cmp.Or(m.node, s.self(inv.st))}, fullPercent)
 	}
-	if err != nil || a.GetErr() == "" {
+	isIntact := a.GetErr() == "" || a.GetFailure() == clusterpb.BackupAttempt_FAILURE_UNREADABLE_BACKUP
+	if err != nil || isIntact {
 		return err
 	}
 	return fmt.Errorf("%w: repair the repository with restic or move it away, and back up again: its check failed: %s", errUnverified, a.GetErr())

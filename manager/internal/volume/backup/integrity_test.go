@@ -48,8 +48,28 @@ func TestUnreadableRepositoryStaysDamaged(t *testing.T) {
 	})
 }
 
+func TestUnreadableBackupInTheCacheStopsOnlyTheCleanup(t *testing.T) {
+	inScene(t, func(s *scene) {
+		s.report("w1", "db")
+		s.locked(func() { s.unreadable = []string{"1"} })
+		s.pass(checkPeriod + day + time.Hour)
+		s.expectFindings("backup-check-failed", "backup-cleanup-failed")
+		s.locked(func() { s.unreachable = true }) // such a check refutes nothing
+		s.pass(2 * day)
+		s.expectFindings("backup-check-failed", "backup-cleanup-failed")
+		s.expectStored("db", "7/00 8/00 9/00 10/00 11/00")
+		s.locked(func() { s.unreadable, s.unreachable = nil, false })
+		s.pass(checkPeriod + day)
+		s.expectFindings()
+		s.expectStored("db", "18/00 19/00")
+	})
+}
+
 func TestDamageWithoutACode(t *testing.T) {
-	for text, want := range map[string]bool{"the repository could not be read: 503": false, "node w1: any error of an earlier release": true} {
+	for text, want := range map[string]bool{
+		"the repository could not be read: 503": false, "node w1: any error of an earlier release": true,
+		"node w1: a snapshot file is damaged (snapshots/1)": false,
+	} {
 		if isDamaged(&clusterpb.BackupSet{Check: &clusterpb.BackupStatus{Failures: 1, LastFailure: &clusterpb.BackupAttempt{Err: text}}}) != want {
 			t.Errorf("%q: want %t", text, want)
 		}

@@ -9,9 +9,9 @@ import (
 
 	"github.com/muster/muster/internal/errtext"
 	"github.com/muster/muster/internal/volume/policy"
-	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/manager/internal/volume/repository"
 	backuppb "github.com/muster/muster/proto/backup/v1"
+	"github.com/muster/muster/proto/call"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore/state"
@@ -103,9 +103,13 @@ func (s *Scheduler) cleanUp(ctx context.Context, name string) error {
 }
 
 func (s *Scheduler) expire(ctx context.Context, m maintenance) error {
-	list, err := s.list(ctx, s.self(m.st), m.repo)
+	list, unreadable, err := s.listWithUnreadable(ctx, s.self(m.st), m.repo)
 	if err != nil {
 		return err
+	}
+	if damage := m.checkReadable(unreadable); damage != nil {
+		err := s.recordDrops(ctx, m.inventory, m.set.GetName(), list)
+		return cmp.Or(err, damage)
 	}
 	var ids []string
 	if m.set.GetName() != state.ImageBackups {
@@ -116,6 +120,9 @@ func (s *Scheduler) expire(ctx context.Context, m maintenance) error {
 		ids = expiredImages(m.st, list, files)
 	}
 	if err != nil || len(ids) == 0 && m.set.GetCleanup().GetFailures() == 0 { // a failed prune may have left data behind
+		return err
+	}
+	if err := s.checkPeersReadable(ctx, m, list, ids); err != nil {
 		return err
 	}
 	return s.prune(ctx, m, list, ids)
@@ -138,16 +145,17 @@ func (s *Scheduler) prune(ctx context.Context, m maintenance, list []*nodepb.Rep
 	if err != nil {
 		return err
 	}
-	return asPrecondition(s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
+	err = s.nodes.Call(m.node, func(node nodepb.RepositoryServiceClient) error {
 		_, err := node.PruneRepository(ctx, &nodepb.PruneRepositoryRequest{Repository: m.repo, BackupIds: ids})
 		return err
-	}))
+	})
+	return call.WithReason(asPrecondition(err), call.ReasonOf(err))
 }
 
 // list returns the backups that a node can read.
 func (s *Scheduler) list(ctx context.Context, n *clusterpb.Node, repo *nodepb.Repository) ([]*nodepb.RepositoryBackup, error) {
-	list, err := s.nodes.List(ctx, n, repo)
-	return slices.DeleteFunc(list, restic.Unreadable), asPrecondition(err)
+	list, _, err := s.listWithUnreadable(ctx, n, repo)
+	return list, err
 }
 
 // asPrecondition replaces the kind of a node's error, because clients would take Unavailable for an election.

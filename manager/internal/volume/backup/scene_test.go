@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/dispatcher/rpcerror"
+	"github.com/muster/muster/internal/volume/restic"
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/backups"
 	"github.com/muster/muster/manager/control/controltest"
@@ -53,6 +54,8 @@ type scene struct {
 	sharingWriter []string
 	// damaged and unreachable fail only the checks.
 	damaged, unreachable bool
+	// unreadable has the IDs that a check reports. A listing reads them from its cache.
+	unreadable []string
 	// unshared hides new backups from the leader.
 	unshared                bool
 	delay                   time.Duration
@@ -249,7 +252,7 @@ func (s *scene) CheckRepository(_ context.Context, r *nodepb.CheckRepositoryRequ
 	case s.broken[key] || s.damaged:
 		return nil, errdefs.ErrDataLoss.WithMessage("broken")
 	}
-	return &nodepb.CheckRepositoryResponse{}, nil
+	return &nodepb.CheckRepositoryResponse{}, restic.UnreadableError(s.unreadable)
 }
 
 // leaderStore has no raft, whose timers would make weeks on the fake clock slow.

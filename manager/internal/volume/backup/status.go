@@ -60,7 +60,7 @@ func Findings(st *state.State, now time.Time) (found []*clusterpb.Finding) {
 			found = append(found, checkFinding(set))
 		}
 		if set.GetCleanup().GetFailures() > 0 {
-			found = append(found, failureFinding(name, whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED, "the cleanup of the backups", set.GetCleanup()))
+			found = append(found, cleanupFinding(set))
 		}
 	}
 	return append(found, missingFindings(st)...)

@@ -127,7 +127,7 @@ func listBackups(ctx context.Context, env *command.Env, args []string, _ filter.
 	if slices.Contains(args, "") {
 		return nil, command.Misusef("the volume's name is empty")
 	}
-	return backupprogress.List(ctx, env, cmp.Or(args...))
+	return backupprogress.ListAndWarn(ctx, env, cmp.Or(args...))
 }
 
 func newBackupsCheckCommand(env *command.Env) *cobra.Command {

@@ -51,7 +51,7 @@ func (s *fileSource) resolve(ctx context.Context, env *command.Env, args []strin
 	case s.backup != "":
 		return nil
 	}
-	backups, err := backupprogress.List(ctx, env, s.volume)
+	backups, err := backupprogress.ListAndWarn(ctx, env, s.volume)
 	if err != nil {
 		return err
 	}

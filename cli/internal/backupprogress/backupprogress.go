@@ -119,16 +119,31 @@ func WithClient(ctx context.Context, env *command.Env, f func(backuppb.VolumeBac
 }
 
 // List returns the backups of a volume, oldest first, or the last backup of each volume if name is empty.
-func List(ctx context.Context, env *command.Env, name string) (found []*backuppb.VolumeBackup, _ error) {
+func List(ctx context.Context, env *command.Env, name string) ([]*backuppb.VolumeBackup, error) {
+	found, _, err := list(ctx, env, name)
+	return found, err
+}
+
+// ListAndWarn is like [List], and warns of each backup that the result lacks because it is unreadable.
+func ListAndWarn(ctx context.Context, env *command.Env, name string) ([]*backuppb.VolumeBackup, error) {
+	found, unreadable, err := list(ctx, env, name)
+	for _, id := range unreadable {
+		env.Warn(command.Printable(fmt.Sprintf(`backup %.8s is damaged, and may be the newest: for the remedy, run "muster volume backups check %s"`, id, name)))
+	}
+	return found, err
+}
+
+func list(ctx context.Context, env *command.Env, name string) (found []*backuppb.VolumeBackup, unreadable []string, _ error) {
 	err := WithClient(ctx, env, func(api backuppb.VolumeBackupServiceClient) error {
-		found = nil
+		found, unreadable = nil, nil
 		stream, err := api.ListVolumeBackups(ctx, &backuppb.ListVolumeBackupsRequest{Name: name})
 		for err == nil {
 			var r *backuppb.ListVolumeBackupsResponse
 			r, err = stream.Recv()
 			found = append(found, r.GetBackups()...)
+			unreadable = append(unreadable, r.GetUnreadableIds()...)
 		}
 		return err
 	})
-	return found, err
+	return found, unreadable, err
 }

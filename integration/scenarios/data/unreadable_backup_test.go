@@ -61,3 +61,15 @@ func TestNothingOfAGroupExpiresWhileABackupIsUnreadable(t *testing.T) {
 		}
 	})
 }
+
+func TestListingsWarnOfAnUnreadableBackup(t *testing.T) {
+	withRestores(t, 1, func(o *restoreOperator) {
+		o.backUpLater("data")
+		warning := "warning: backup " + o.damageNewest("data")[:8] + " is damaged.*muster volume backups check data"
+		for _, line := range []string{"volume backups ls data", "backup files data", "backup fetch -o - data rows"} {
+			o.output(line, 0, warning)
+		}
+		o.muster("backup restore -y data", 1, "is damaged, and may be the newest")
+		o.muster("backup restore -y --to copy data", 1, "is damaged, and may be the newest")
+	})
+}

@@ -339,8 +339,10 @@ func (x *ListVolumeBackupsRequest) GetName() string {
 }
 
 type ListVolumeBackupsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Backups       []*VolumeBackup        `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Backups []*VolumeBackup        `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"`
+	// unreadable_ids has the backups whose snapshot files are damaged. Only their IDs are known.
+	UnreadableIds []string `protobuf:"bytes,2,rep,name=unreadable_ids,json=unreadableIds,proto3" json:"unreadable_ids,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -378,6 +380,13 @@ func (*ListVolumeBackupsResponse) Descriptor() ([]byte, []int) {
 func (x *ListVolumeBackupsResponse) GetBackups() []*VolumeBackup {
 	if x != nil {
 		return x.Backups
+	}
+	return nil
+}
+
+func (x *ListVolumeBackupsResponse) GetUnreadableIds() []string {
+	if x != nil {
+		return x.UnreadableIds
 	}
 	return nil
 }
@@ -1231,9 +1240,10 @@ const file_backup_v1_volume_proto_rawDesc = "" +
 	"\x18RunVolumeBackupsResponse\x121\n" +
 	"\x06update\x18\x01 \x01(\v2\x19.backup.v1.TransferUpdateR\x06update\".\n" +
 	"\x18ListVolumeBackupsRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"N\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"u\n" +
 	"\x19ListVolumeBackupsResponse\x121\n" +
-	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\"\xc6\x02\n" +
+	"\abackups\x18\x01 \x03(\v2\x17.backup.v1.VolumeBackupR\abackups\x12%\n" +
+	"\x0eunreadable_ids\x18\x02 \x03(\tR\runreadableIds\"\xc6\x02\n" +
 	"\fVolumeBackup\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x121\n" +
 	"\x06backup\x18\x02 \x01(\v2\x19.node.v1.RepositoryBackupR\x06backup\x12\x16\n" +

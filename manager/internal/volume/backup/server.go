@@ -35,9 +35,10 @@ const (
 // ListVolumeBackups lists a repository, or the last backup of each volume.
 func (s *Scheduler) ListVolumeBackups(r *backuppb.ListVolumeBackupsRequest, out backuppb.VolumeBackupService_ListVolumeBackupsServer) (err error) {
 	var found []*backuppb.VolumeBackup
+	var unreadable []string
 	if r.GetName() == "" {
 		found = lastBackups(s.cfg.Store.State())
-	} else if found, err = s.backupsOf(out.Context(), r.GetName()); err != nil {
+	} else if found, unreadable, err = s.backupsOf(out.Context(), r.GetName()); err != nil {
 		return err
 	}
 	addTestResults(s.cfg.Store.State(), found, r.GetName() == "")
@@ -46,7 +47,10 @@ func (s *Scheduler) ListVolumeBackups(r *backuppb.ListVolumeBackupsRequest, out 
 			return err
 		}
 	}
-	return nil
+	if len(unreadable) == 0 {
+		return nil
+	}
+	return out.Send(&backuppb.ListVolumeBackupsResponse{UnreadableIds: unreadable})
 }
 
 func lastBackups(st *state.State) (found []*backuppb.VolumeBackup) {
@@ -65,24 +69,24 @@ func lastBackups(st *state.State) (found []*backuppb.VolumeBackup) {
 	return found
 }
 
-func (s *Scheduler) backupsOf(ctx context.Context, name string) ([]*backuppb.VolumeBackup, error) {
+func (s *Scheduler) backupsOf(ctx context.Context, name string) (found []*backuppb.VolumeBackup, unreadable []string, _ error) {
 	st := s.cfg.Store.State()
 	repo, err := repository.ToRead(st, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	s.awaitCleanup(ctx, name)
-	list, err := s.list(ctx, s.self(st), repo)
+	list, unreadable, err := s.listWithUnreadable(ctx, s.self(st), repo)
 	if err == nil && len(list) == 0 && !isKnown(st, name) {
 		err = errdefs.ErrNotFound.WithMessage(fmt.Sprintf("no volume %s, and no backup of one", text.Quote(name)))
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	s.confirmListed(ctx, st, name, list)
 	// The list is needed most when something is broken, so an error only omits the reasons.
-	found, _ := s.explain(ctx, takeInventory(s.cfg.Store.State()), name, list)
-	return found, nil
+	found, _ = s.explain(ctx, takeInventory(s.cfg.Store.State()), name, list)
+	return found, unreadable, nil
 }
 
 // explain describes backups. Unless it fails, each backup of a volume has the reasons why it stays.
@@ -138,7 +142,7 @@ func describe(st *state.State, name string, list []*nodepb.RepositoryBackup) (fo
 // checkExists returns NotFound for a name that neither the state nor the destination has.
 func (s *Scheduler) checkExists(ctx context.Context, name string) (err error) {
 	if !isKnown(s.cfg.Store.State(), name) {
-		_, err = s.backupsOf(ctx, name)
+		_, _, err = s.backupsOf(ctx, name)
 	}
 	return err
 }

@@ -191,7 +191,8 @@ func (m *Manager) Register(s grpc.ServiceRegistrar) {
 func (m *Manager) register(s grpc.ServiceRegistrar) {
 	store := m.imageWatcher.WithSnapshots(m.quarantine.Store())
 	users := api.New(api.Config{
-		ExternalCA: m.cfg.ExternalCA, ImageUpdater: m.imageWatcher, Grantors: m.grantors(), BeforeRemove: m.volumeBackups.KeepDefinition,
+		ExternalCA: m.cfg.ExternalCA, ImageUpdater: m.imageWatcher, Grantors: m.grantors(),
+		BeforeRemoveStack: m.volumeBackups.KeepDefinition, BeforeRemoveService: m.volumeBackups.KeepFirstDefinition,
 		Store: store, Members: m.cfg.Store, Images: m.cfg.Images, Gossip: m.cfg.Gossip,
 		Preview: preview, Explain: scheduler.Explain, Moves: scheduler.Moves, Tally: tally, OutOfDate: outOfDate, Findings: serviceWarnings,
 		LowWaterMark: m.dispatcher.LowWaterMark, Node: m.cfg.Node, Objections: scheduler.Objections, Autoscaling: m.autoscaler.Status,

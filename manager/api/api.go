@@ -69,8 +69,9 @@ type Config struct {
 	Grantors standby.Grantors
 	// Node opens a connection to the control port of a node.
 	Node func(id, addr string) (*grpc.ClientConn, error)
-	// BeforeRemove is called with the state in which a stack or one of its services is about to be removed; may be nil.
-	BeforeRemove func(ctx context.Context, st *state.State, name string) error
+	// BeforeRemoveStack and BeforeRemoveService are called with the state in which a stack, or one of its services, is
+	// about to be removed; may be nil.
+	BeforeRemoveStack, BeforeRemoveService func(ctx context.Context, st *state.State, stackName string) error
 }
 
 // API has a server for each resource type.
@@ -97,7 +98,7 @@ func New(c Config) *API {
 		node:    &node.Server{Store: c.Store, Members: c.Members, Gossip: c.Gossip},
 		service: &service.Server{
 			Store: c.Store, Images: c.Images, Preview: c.Preview, Explain: c.Explain, Moves: c.Moves, Tally: c.Tally, LowWaterMark: c.LowWaterMark,
-			Listeners: service.ListenerCheck{Node: c.Node}, Findings: c.Findings, ImageUpdater: c.ImageUpdater, BeforeRemove: c.BeforeRemove,
+			Listeners: service.ListenerCheck{Node: c.Node}, Findings: c.Findings, ImageUpdater: c.ImageUpdater, BeforeRemove: c.BeforeRemoveService,
 		},
 		task:   &task.Server{Store: c.Store, OutOfDate: c.OutOfDate},
 		user:   &user.Server{Store: c.Store},
@@ -107,7 +108,7 @@ func New(c Config) *API {
 	}
 	a.stack = &stack.Server{
 		Store: c.Store, Images: c.Images, Preview: c.Preview, View: a.service.View, Listeners: a.service.Listeners, Findings: c.Findings,
-		BeforeRemove: c.BeforeRemove,
+		BeforeRemove: c.BeforeRemoveStack,
 	}
 	return a
 }

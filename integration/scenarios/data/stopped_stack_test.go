@@ -187,6 +187,20 @@ func TestLastDefinitionOutlastsChangesOfTheRemainingServices(t *testing.T) {
 	})
 }
 
+func TestLastDefinitionOmitsAServiceThatWasRemovedBeforeItsStack(t *testing.T) {
+	for name, change := range map[string]string{"the database has changed": "shop_db", "only that service has changed": "shop_web"} {
+		t.Run(name, func(t *testing.T) {
+			withReleasedStack(t, func(o *restoreOperator) {
+				time.Sleep(time.Second)
+				o.do("service update -q --env-add RELEASE=2 "+change, "service rm shop_web", "stack rm shop")
+				o.backUpLater("shop_data")
+				o.do("backup restore -y --redeploy shop", "service inspect shop_db")
+				o.muster("service inspect shop_web", 1, "")
+			})
+		})
+	}
+}
+
 func TestPrintedCommandDeploysThePasswordOfARemovedStack(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
 		o.deployShop("shop", "second")

@@ -18,23 +18,42 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// KeepDefinition must precede the removal of a stack or of one of its services. If the stack has changed since a volume's
-// last backup, it stores the stack's record and definition for that volume's next backup. If the services are removed one
-// by one, the definition from before the first removal stays.
+// KeepDefinition must precede the removal of a stack. If the stack has changed since a volume's last backup, it stores the
+// stack's record and definition for that volume's next backup. They replace those from an earlier removal of a service.
 func (s *Scheduler) KeepDefinition(ctx context.Context, st *state.State, stackName string) error {
 	services := state.StackServices(st, stackName)
-	isOutdated := func(m *source) bool {
-		last := m.series(st).GetStatus().GetLastSuccess()
-		changedSince := func(svc *clusterpb.Service) bool { return !svc.GetUpdatedAt().AsTime().Before(last.GetAt().AsTime()) }
-		mayHaveRestoredRecord := m.followsMismatch(st, last.GetAt().AsTime())
-		return last.GetInterim() || mayHaveRestoredRecord || slices.ContainsFunc(services, changedSince)
-	}
+	return s.storeDefinition(ctx, st, stackName, func(m *source) bool {
+		return m.hasOutdatedRecord(st, services) || m.needsRemovedApplication(st)
+	})
+}
+
+// KeepFirstDefinition is like [Scheduler.KeepDefinition], but precedes the removal of one service. Docker's client removes
+// a stack that way, so the definition from before the first removal stays.
+func (s *Scheduler) KeepFirstDefinition(ctx context.Context, st *state.State, stackName string) error {
+	services := state.StackServices(st, stackName)
+	return s.storeDefinition(ctx, st, stackName, func(m *source) bool {
+		set, _ := state.BackupSet(st, m.name)
+		isNewerThanKept := func(svc *clusterpb.Service) bool {
+			return svc.GetSpecVersion() > set.GetRemovedApplication().GetIndex()
+		}
+		return m.hasOutdatedRecord(st, services) && slices.ContainsFunc(services, isNewerThanKept)
+	})
+}
+
+// hasOutdatedRecord reports whether a copy's last backup may lack the current definition of the services.
+func (s *source) hasOutdatedRecord(st *state.State, services []*clusterpb.Service) bool {
+	last := s.series(st).GetStatus().GetLastSuccess()
+	changedSince := func(svc *clusterpb.Service) bool { return !svc.GetUpdatedAt().AsTime().Before(last.GetAt().AsTime()) }
+	mayHaveRestoredRecord := s.followsMismatch(st, last.GetAt().AsTime())
+	return last.GetInterim() || mayHaveRestoredRecord || slices.ContainsFunc(services, changedSince)
+}
+
+// storeDefinition stores a stack's record and definition for each of its volumes that has a copy that needs them.
+func (s *Scheduler) storeDefinition(ctx context.Context, st *state.State, stackName string, needs func(*source) bool) error {
 	for set := range state.BackupSets(st) {
 		name := set.GetName()
 		isOwned := stack.Of(volumeapi.Named(st, name).GetSpec()) == stackName
-		kept := set.GetRemovedApplication().GetIndex()
-		isNewerThanKept := func(svc *clusterpb.Service) bool { return svc.GetSpecVersion() > kept }
-		if !isOwned || !slices.ContainsFunc(services, isNewerThanKept) || !slices.ContainsFunc(currentSources(st, name), isOutdated) {
+		if !isOwned || !slices.ContainsFunc(currentSources(st, name), needs) {
 			continue
 		}
 		record := application.Of(st, name).Record()

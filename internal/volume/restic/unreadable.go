@@ -82,9 +82,9 @@ func (r *repository) backUp(ctx context.Context, c command, b *nodepb.Repository
 }
 
 // narrowDamage returns an [UnreadableError] if unreadable snapshots are the only damage that a check has found, and
-// otherwise the check's error. restic does not count those snapshots, but reports at least one error. A second check, of
-// the other snapshots' structure, therefore decides.
-func (r *repository) narrowDamage(ctx context.Context, damage error, result checkSummary) error {
+// otherwise the check's error. restic does not count those snapshots, but reports at least one error. The check with the
+// given arguments is therefore repeated for the other snapshots.
+func (r *repository) narrowDamage(ctx context.Context, args []string, damage error, result checkSummary) error {
 	if hasOtherDamage := result.Errors != 1 || len(result.BrokenPacks) > 0; hasOtherDamage {
 		return damage
 	}
@@ -93,7 +93,7 @@ func (r *repository) narrowDamage(ctx context.Context, damage error, result chec
 	if err != nil || len(unreadable) == 0 {
 		return damage
 	}
-	if err := r.runLocking(ctx, command{args: append([]string{"check"}, readable...)}); err != nil {
+	if err := r.runLocking(ctx, command{args: slices.Concat(args, readable)}); err != nil {
 		return damage
 	}
 	return UnreadableError(unreadable)

@@ -3,10 +3,12 @@ package restic
 import (
 	"encoding/json"
 	"io"
+	"path/filepath"
 	"testing"
 
 	"github.com/containerd/errdefs"
 
+	"github.com/muster/muster/integration/needs"
 	"github.com/muster/muster/proto/call"
 	nodepb "github.com/muster/muster/proto/node/v1"
 )
@@ -119,4 +121,22 @@ func TestCheckSeparatesADamagedSnapshotFromDamagedData(t *testing.T) {
 	f.must(f.Check(ctx, f.repo, 100))
 	f.must(f.Prune(ctx, f.repo, nil))
 	f.expectOnly(whole)
+}
+
+func TestCheckReportsDeniedDataBesideADamagedSnapshot(t *testing.T) {
+	needs.Root(t, "dropping capabilities")
+	needs.Programs(t, "setpriv")
+	f := withRestic(t)
+	damaged := f.mustBackup()
+	f.mustBackup()
+	f.damage(damaged)
+	f.sh(`chmod 0 "$(ls -S "$REPO"/data/*/* | head -1)"`)
+	restic, err := f.locate()
+	f.must(err)
+	unprivileged := filepath.Join(t.TempDir(), "restic")
+	f.sh(`printf '#!/bin/sh\nexec %s --bounding-set=-all %s "$@"\n' "$(command -v setpriv)" "$1" >"$2"; chmod +x "$2"`, restic, unprivileged)
+	f.locate = func() (string, error) { return unprivileged, nil }
+	if err := f.Check(t.Context(), f.repo, 100); err == nil || call.ReasonOf(err) != "" {
+		t.Errorf("got %v with the reason %q, want other damage", err, call.ReasonOf(err))
+	}
 }

@@ -84,7 +84,7 @@ func checkFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
 func cleanupFinding(set *clusterpb.BackupSet) *clusterpb.Finding {
 	f := failureFinding(set.GetName(), whypb.Cause_CAUSE_BACKUP_CLEANUP_FAILED, "the cleanup of the backups", set.GetCleanup())
 	if failedWith(set.GetCleanup(), restic.ErrUnreadable) {
-		f.Remedy = "No backup expires until you put back or delete the file. The leader keeps trying."
+		f.Remedy = "No backup expires until you put back or delete the file, and repeat the check: muster volume backups check " + set.GetName()
 	}
 	return f
 }

@@ -46,7 +46,7 @@ func unreadableIn(repo *nodepb.Repository, ids []string) error {
 // misses one that is in the leader's cache.
 func (m maintenance) checkReadable(unreadable []string) error {
 	if len(unreadable) == 0 && hasUnreadable(m.set) {
-		return fmt.Errorf("the last check has found that %w", restic.ErrUnreadable)
+		return fmt.Errorf("%w, and the finding of the last check names it", restic.ErrUnreadable)
 	}
 	return unreadableIn(m.repo, unreadable)
 }

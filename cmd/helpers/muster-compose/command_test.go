@@ -36,6 +36,8 @@ type invocation struct {
 	// env and args are separated by spaces.
 	env, args string
 	stdin     string
+	// closesStdout makes standard output a pipe without a reader.
+	closesStdout bool
 }
 
 // outcome has the result of an invocation. The home directory is spelled HOME, and the directory of the files DIR.
@@ -66,6 +68,13 @@ func (i invocation) run(t *testing.T) outcome {
 	cmd := exec.CommandContext(t.Context(), self, strings.Fields("compose "+i.args)...)
 	cmd.Dir, cmd.Stdin, cmd.Stdout, cmd.Stderr = filepath.Join(dir, i.dir), strings.NewReader(i.stdin), &stdout, &stderr
 	cmd.Env = append(strings.Fields(i.env), runMainVar+"=1", "HOME="+home, "TMPDIR="+temp, "MUSTER_ENGINE_HOST="+engine.serve(t))
+	if i.closesStdout {
+		r, w, err := os.Pipe()
+		check(t, err)
+		check(t, r.Close())
+		defer w.Close()
+		cmd.Stdout = w
+	}
 	if err := cmd.Run(); cmd.ProcessState == nil {
 		t.Fatal(err)
 	}

@@ -56,7 +56,11 @@ func correctEnvLine(message string) string {
 	if found == nil {
 		return message
 	}
-	line := envsyntax.ErrorLine(string(readAgain(found[1])))
+	content := string(readAgain(found[1]))
+	if isAboutSeparator := strings.Contains(message, "key cannot be empty"); !isAboutSeparator {
+		content = envsyntax.BlankNameless(content)
+	}
+	line := envsyntax.ErrorLine(content)
 	if line == 0 {
 		return message
 	}

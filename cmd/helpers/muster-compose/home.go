@@ -56,7 +56,8 @@ func (p *project) overrideHomePaths(cmd *cobra.Command) error {
 func needsOriginalFiles(cmd *cobra.Command) bool {
 	keepsPaths, _ := cmd.Flags().GetBool("no-path-resolution") // only "config" has these flags
 	listsVariables, _ := cmd.Flags().GetBool("variables")
-	return keepsPaths || listsVariables || cmd.Name() == "publish"
+	keepsVariables, _ := cmd.Flags().GetBool("no-interpolate")
+	return keepsPaths || listsVariables || keepsVariables || cmd.Name() == "publish"
 }
 
 // loadModel returns the merged files, with all profiles. It skips the validation, whose warnings

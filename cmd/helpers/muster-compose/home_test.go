@@ -93,3 +93,11 @@ func TestProjectWithoutTildeNameIsLoadedAsItIs(t *testing.T) {
 		}
 	}
 }
+
+func TestHomePathsKeepVariablesWithoutInterpolation(t *testing.T) {
+	files := tree{"compose.yaml": "services: {web: {image: a, volumes: ['~data:/a', '${SOURCE}:/b']}}"}
+	got := invocation{files: files, env: "SOURCE=/srv", args: "-p shop config --no-interpolate"}.run(t)
+	if got.status != 0 || !strings.Contains(got.stdout, "${SOURCE}") {
+		t.Errorf("got %+v", got)
+	}
+}

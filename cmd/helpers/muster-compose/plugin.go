@@ -27,6 +27,8 @@ const pluginName = metadata.NamePrefix + "buildx"
 type pluginDir struct {
 	path     string
 	hasFiles bool
+	// secrets are deleted files, which exist while they are open.
+	secrets []*os.File
 }
 
 // install creates the directory and makes it the first plugin directory that Compose searches. config is not saved.
@@ -55,6 +57,20 @@ func (d *pluginDir) write(pattern string, content []byte) (string, error) {
 	d.hasFiles = true
 	_, err = f.Write(content)
 	return f.Name(), errors.Join(err, f.Close())
+}
+
+// writeSecret is like write. On Linux, the file has no name in the directory, so that it cannot outlive a killed process.
+func (d *pluginDir) writeSecret(pattern string, content []byte) (string, error) {
+	path, err := d.write(pattern, content)
+	if err != nil || runtime.GOOS != "linux" {
+		return path, err
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	d.secrets = append(d.secrets, f)
+	return fmt.Sprint("/proc/self/fd/", f.Fd()), os.Remove(path)
 }
 
 func (d *pluginDir) remove() { _ = os.RemoveAll(d.path) }

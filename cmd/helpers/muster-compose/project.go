@@ -80,7 +80,8 @@ func (p *project) adjust(cmd *cobra.Command) error {
 	if err := p.overrideHomePaths(cmd); err != nil {
 		return err
 	}
-	if isOneOf(cmd, labelCommands) {
+	// After a typing error, the labels would select more volumes than the intended file has.
+	if removesVolumes, _ := cmd.Flags().GetBool("volumes"); isOneOf(cmd, labelCommands) && !removesVolumes {
 		if err := p.ignoreBrokenFiles(cmd.Context()); err != nil {
 			return err
 		}

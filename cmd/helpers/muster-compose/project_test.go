@@ -49,3 +49,10 @@ func TestProjectNameDoesNotReplaceTheFilesOfUp(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestMistypedFileRemovesNoVolumes(t *testing.T) {
+	got := invocation{env: "COMPOSE_PROJECT_NAME=shop", args: "-f typo.yaml down -v"}.run(t)
+	if got.status != 1 || !strings.Contains(got.stderr, "typo.yaml") || strings.Contains(got.requests, "/web/stop") {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -17,25 +17,24 @@ import (
 type dotEnv struct {
 	variables    types.Mapping
 	hasSeparator bool
-	// isIncomplete is set if a file could not be read. Compose then reads the originals, and reports any error.
-	isIncomplete bool
+	// err is why a file could not be read. Without a separator, Compose reads the originals, and reports any error.
+	err error
 }
 
 // read replaces [composecli.WithDotEnv].
 func (e *dotEnv) read(options *composecli.ProjectOptions) error {
-	err := e.add(options)
-	if err != nil {
-		e.isIncomplete = true
-	}
-	return err
+	defer silenceLog()()
+	e.err = e.add(options)
+	return e.err
 }
-
-func (e *dotEnv) replacesFiles() bool { return e.hasSeparator && !e.isIncomplete }
 
 func (e *dotEnv) add(options *composecli.ProjectOptions) error {
 	variables := make(types.Mapping)
 	for _, path := range options.EnvFiles {
-		if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		if path == os.DevNull {
+			continue
+		}
+		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 			return fmt.Errorf("%s is not a regular file", path)
 		}
 		content, err := textfile.Read(path)
@@ -46,7 +45,7 @@ func (e *dotEnv) add(options *composecli.ProjectOptions) error {
 			e.hasSeparator = true
 		}
 		if err := parseDotEnv(content, variables, options.Environment.Resolve); err != nil {
-			return err
+			return fmt.Errorf("failed to read %s: %w", path, err)
 		}
 	}
 	options.Environment.Merge(variables)
@@ -69,7 +68,7 @@ func (p *project) exportDotEnv(prepare func() error) error {
 	original := p.envFiles.GetSlice()
 	_, _ = composecli.NewProjectOptions(p.files.GetSlice(), composecli.WithWorkingDirectory(p.flag("project-directory")),
 		composecli.WithOsEnv, composecli.WithEnvFiles(original...), env.read)
-	if !env.replacesFiles() {
+	if !env.hasSeparator {
 		return prepare()
 	}
 	path, err := p.useVariables(&env)
@@ -77,14 +76,15 @@ func (p *project) exportDotEnv(prepare func() error) error {
 		return err
 	}
 	err = prepare()
-	return errors.Join(err, p.envFiles.Replace(original), os.Remove(path))
+	_ = os.Remove(path) // on Linux, it has no name to remove
+	return errors.Join(err, p.envFiles.Replace(original))
 }
 
 // removeSeparators replaces the project's env files if one has a separator.
 func (p *project) removeSeparators() error {
 	var env dotEnv
 	_, _ = p.optionsWith(env.read) // Compose reports a missing compose file
-	if !env.replacesFiles() {
+	if !env.hasSeparator {
 		return nil
 	}
 	_, err := p.useVariables(&env)
@@ -93,7 +93,10 @@ func (p *project) removeSeparators() error {
 
 // useVariables selects a generated file with the variables as the only env file, and returns its path.
 func (p *project) useVariables(env *dotEnv) (string, error) {
-	path, err := p.temp.write("*.env", env.marshal())
+	if env.err != nil {
+		return "", env.err
+	}
+	path, err := p.temp.writeSecret("*.env", env.marshal())
 	if err != nil {
 		return "", err
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"maps"
+	"runtime"
 	"strings"
 	"testing"
 )
@@ -17,6 +18,7 @@ func TestSeparatorsInDotEnvEqualBlankLines(t *testing.T) {
 		"subdirectory": {files: tree{"compose.yaml": file, ".env": values, "sub/other": ""}, dir: "sub"},
 		"two":          {files: tree{".env": "SEPARATOR\nA=first\nCOMPOSE_FILE=sub/a.yaml", "sub/a.yaml": file, "sub/.env": values}},
 		"flags":        {files: tree{"compose.yaml": file, "a.env": values, "b.env": "A=2$A"}, args: "--env-file a.env --env-file b.env"},
+		"null device":  {files: tree{"compose.yaml": file, "a.env": values}, args: "--env-file /dev/null --env-file a.env"},
 		"variable":     {files: tree{"compose.yaml": file, "a.env": values}, env: "COMPOSE_ENV_FILES=a.env"},
 		"file flag":    {files: tree{"sub/a.yaml": file, "sub/.env": values}, args: "-f sub/a.yaml"},
 	} {
@@ -44,6 +46,25 @@ func TestSeparatorsInDotEnvLeaveNoCopy(t *testing.T) {
 		got := invocation{files: files, args: args}.run(t)
 		if got.status != wantStatus || len(got.leftovers) > 0 {
 			t.Errorf("%s: got %+v", args, got)
+		}
+	}
+}
+
+func TestSeparatorsInDotEnvLeaveNoCopyAfterABrokenPipe(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux can open a deleted file again")
+	}
+	got := invocation{files: tree{"compose.yaml": shop, ".env": "=====\nPASSWORD=secret\n"}, args: "config", closesStdout: true}.run(t)
+	if got.status == 0 || len(got.leftovers) > 0 {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestSeparatorsInDotEnvHideNoError(t *testing.T) {
+	for content, want := range map[string]string{"=====\nA=1\nb c=2\n": ".env: line 3: ", "=====\nA=${UNSET:?set it}\n": "set it"} {
+		got := invocation{files: tree{"compose.yaml": shop, ".env": content}, args: "config"}.run(t)
+		if got.status == 0 || !strings.Contains(got.stderr, want) {
+			t.Errorf("%q: got %+v", content, got)
 		}
 	}
 }

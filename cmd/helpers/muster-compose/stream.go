@@ -5,20 +5,14 @@ import (
 	"os"
 	"slices"
 
-	"github.com/spf13/pflag"
-
 	"github.com/muster/muster/internal/lazyregexp"
 )
 
 // descriptor matches the path of an inherited file descriptor, as a shell passes it for <(COMMAND).
 var descriptor = lazyregexp.New(`^/(dev/stdin$|dev/fd/|proc/self/fd/)`)
 
-// copyStreams replaces the inputs that can be read only once with copies, so that the project can be loaded repeatedly.
+// copyStreams replaces the compose files that can be read only once with copies, so that the project can be loaded again.
 func (p *project) copyStreams() error {
-	// A named pipe as an env file must already serve several reads, and its purpose is to keep secrets off the disk.
-	if err := p.copyFiles(p.envFiles, descriptor.MatchString); err != nil {
-		return err
-	}
 	options, err := p.options()
 	if err != nil {
 		return nil //nolint:nilerr // Compose reports it
@@ -37,7 +31,7 @@ func (p *project) copyStreams() error {
 			return err
 		}
 	}
-	return p.copyFiles(p.files, isStream)
+	return p.copyPipes()
 }
 
 // startsWithStream reports whether the file that determines the project's directory is a stream.
@@ -52,10 +46,10 @@ func isStream(path string) bool {
 	return isNamedPipe || descriptor.MatchString(path)
 }
 
-func (p *project) copyFiles(flag pflag.SliceValue, needsCopy func(path string) bool) error {
-	paths := flag.GetSlice()
+func (p *project) copyPipes() error {
+	paths := p.files.GetSlice()
 	for i, path := range paths {
-		if !needsCopy(path) {
+		if !isStream(path) {
 			continue
 		}
 		content, err := os.ReadFile(path)
@@ -66,7 +60,7 @@ func (p *project) copyFiles(flag pflag.SliceValue, needsCopy func(path string) b
 			return err
 		}
 	}
-	return flag.Replace(paths)
+	return p.files.Replace(paths)
 }
 
 func (p *project) copyStdin() error {

@@ -17,6 +17,8 @@ import (
 	"strings"
 
 	"github.com/containerd/errdefs"
+
+	"github.com/muster/muster/internal/api/withheld"
 )
 
 const (
@@ -94,6 +96,9 @@ func Parse(s string) (Token, error) {
 	switch {
 	case s == "":
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage("join token is empty; " + hint)
+	case s == withheld.JoinToken:
+		return Token{}, errdefs.ErrInvalidArgument.WithMessage(
+			`join token is a placeholder, because reading a token needs the role admin; run "muster swarm join-token" as an admin`)
 	case strings.HasPrefix(s, dockerPrefix):
 		return Token{}, errdefs.ErrInvalidArgument.WithMessage(
 			"join token is for Docker Swarm (" + dockerPrefix + "…), not for a muster cluster; " + hint)

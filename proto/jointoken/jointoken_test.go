@@ -60,6 +60,7 @@ func TestParseErrorMessages(t *testing.T) {
 	tests := map[string]struct{ token, want string }{
 		"empty":               {" \n", "empty"},
 		"Docker Swarm token":  {"SWMTKN-1-" + digest + "-" + secret, "Docker Swarm"},
+		"placeholder":         {"DENIED-join-tokens-need-the-role-admin\n", "needs the role admin"},
 		"other prefix":        {"MSTR-2-" + digest + "-" + secret, `starts with "MSTR-2-"`},
 		"not a token":         {"node-1:2377", `must start with "MSTR-1-"`},
 		"digest truncated":    {"MSTR-1-" + digest[:9], "its digest has 9 of 50"},

@@ -12,6 +12,7 @@ import (
 	"github.com/muster/muster/convert/docker"
 	"github.com/muster/muster/gateway/docker/rest"
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/api/withheld"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/format"
@@ -24,12 +25,7 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 	}
 	worker, err := h.cluster.GetJoinToken(ctx, &controlpb.GetJoinTokenRequest{Role: clusterpb.NodeRole_NODE_ROLE_WORKER})
 	if errdefs.IsPermissionDenied(err) { // only admins may read the join tokens
-		// "docker swarm join-token" would print an empty token and succeed. It sends this request twice, and
-		// "docker swarm ca", which needs no token, sends it once.
-		if strings.HasPrefix(c.Request.UserAgent(), "Docker-Client/") && c.IsRepeated("inspect swarm") {
-			return fmt.Errorf("cannot show the join tokens: %w", err)
-		}
-		return c.JSON(http.StatusOK, swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(r.GetCluster())})
+		return inspectWithoutTokens(c, r.GetCluster(), err)
 	}
 	if err != nil {
 		return err
@@ -42,6 +38,19 @@ func (h handlers) inspectSwarm(ctx context.Context, c *rest.Call) error {
 		ClusterInfo: docker.ClusterInfoOf(r.GetCluster()),
 		JoinTokens:  swarm.JoinTokens{Worker: worker.GetToken(), Manager: manager.GetToken()},
 	})
+}
+
+// inspectWithoutTokens responds to a user who may not read the join tokens. See "Join tokens" in ../DESIGN.md.
+func inspectWithoutTokens(c *rest.Call, cluster *clusterpb.Cluster, denial error) error {
+	response := swarm.Swarm{ClusterInfo: docker.ClusterInfoOf(cluster)}
+	if isCLI := strings.HasPrefix(c.Request.UserAgent(), "Docker-Client/"); !isCLI {
+		return c.JSON(http.StatusOK, response)
+	}
+	if c.IsRepeated("inspect swarm") {
+		return fmt.Errorf("cannot show the join tokens: %w", denial)
+	}
+	response.JoinTokens = swarm.JoinTokens{Worker: withheld.JoinToken, Manager: withheld.JoinToken}
+	return c.JSON(http.StatusOK, response)
 }
 
 // updateSwarm writes the settings before it rotates tokens, so that a request with a stale version fails

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"encoding/pem"
 	"io"
 	"log/slog"
@@ -36,6 +37,7 @@ import (
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/credential"
 	"github.com/muster/muster/proto/format"
+	"github.com/muster/muster/proto/jointoken"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/userkey"
 )
@@ -294,6 +296,7 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 			{bob, "/services", "mine", "theirs"},
 			{eve, "/services", "theirs", "denied"}, // the list is cached
 			{bob, "/swarm", "JoinTokens", "MSTR"},
+			{bob, "/swarm", `"JoinTokens":{"Worker":"","Manager":""}`, "DENIED"},
 			{bob, "/info", "NodeID", "WARNING"},
 			{as(scenario.CertificateOf(t, userkey.NewToken())), "/_ping", "unknown to this cluster", "OK"},
 		} {
@@ -307,7 +310,7 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 				t.Errorf("%s: want %q and no %q in %s", tt.path, tt.has, tt.omits, body)
 			}
 		}
-		// "docker swarm ca" inspects the swarm once, and "docker swarm join-token" twice.
+		// "docker swarm ca" and "docker swarm join-token --quiet" inspect the swarm once, and "docker swarm join-token" twice.
 		for i, want := range []int{http.StatusOK, http.StatusForbidden} {
 			inspect, _ := http.NewRequest(http.MethodGet, "https://m1/swarm", nil)
 			inspect.Header.Set("User-Agent", "Docker-Client/28.0.0 (linux)")
@@ -315,9 +318,12 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, _ = io.Copy(io.Discard, r.Body)
+			body, _ := io.ReadAll(r.Body)
 			r.Body.Close()
 			synctest.Wait() // the connection becomes idle
+			if r.StatusCode == http.StatusOK {
+				checkWithheldTokens(t, body)
+			}
 			if r.StatusCode != want {
 				t.Errorf("request %d of Docker's CLI got status %d without the join tokens, want %d", i+1, r.StatusCode, want)
 			}
@@ -346,4 +352,18 @@ func TestEngineAPIOverTLSIdentifiesCaller(t *testing.T) {
 			t.Errorf("%d rejected certificates were recorded, want 3, the first from the client's address", len(rejected))
 		}
 	})
+}
+
+// checkWithheldTokens checks that an inspection has the root certificate, and tokens that a join rejects with the cause.
+func checkWithheldTokens(t *testing.T, body []byte) {
+	t.Helper()
+	var inspected swarm.Swarm
+	if err := json.Unmarshal(body, &inspected); err != nil || inspected.TLSInfo.TrustRoot == "" {
+		t.Fatalf("no root certificate in %s: %v", body, err)
+	}
+	for _, token := range []string{inspected.JoinTokens.Worker, inspected.JoinTokens.Manager} {
+		if _, err := jointoken.Parse(token); err == nil || !strings.Contains(err.Error(), "needs the role admin") {
+			t.Errorf("a join with the token %q fails with: %v", token, err)
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/internal/volume/anonymousname"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/network"
@@ -24,8 +25,30 @@ import (
 // expanded. See [pod.Narrow] for the others.
 //
 // It returns an invalid argument if a template cannot be expanded or yields an invalid hostname or
-// mount. Errors quote only the invalid part of an environment variable.
+// mount, or the name of an anonymous volume. Errors quote only the invalid part of an environment variable.
 func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
+	expanded, err := expand(t, node)
+	if err != nil {
+		return expanded, err
+	}
+	return expanded, checkExpandedVolumes(t, expanded)
+}
+
+// checkExpandedVolumes rejects a template that has produced the name of an anonymous volume. The managers authorize such a
+// volume by its name, and cannot predict the result of any template but {{.Service.Name}}.
+func checkExpandedVolumes(t, expanded *clusterpb.Task) error {
+	declared := pod.Main(t.GetSpec()).GetMounts()
+	for i, m := range pod.Main(expanded.GetSpec()).GetMounts() {
+		name := m.GetVolume().GetVolume().GetName()
+		authorized := strings.ReplaceAll(declared[i].GetVolume().GetVolume().GetName(), "{{.Service.Name}}", t.GetServiceName())
+		if name != authorized && anonymousname.Is(name) {
+			return invalid("mount at %s: its template yields %s, which is the name of an anonymous volume: write that name without a template", m.GetTarget(), text.Quote(name))
+		}
+	}
+	return nil
+}
+
+func expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	if !hasTemplates(t.GetSpec()) {
 		return t, nil
 	}
@@ -173,7 +196,7 @@ func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 // validateTemplates expands the templates for an example task, so that errors are reported before
 // any task exists. It also validates the expanded mounts.
 func validateTemplates(s *clusterpb.ServiceSpec) error {
-	t, err := Expand(example(s))
+	t, err := expand(example(s))
 	// Name the variable here, because this error goes to the author of the spec.
 	if of := (*envError)(nil); errors.As(err, &of) {
 		name, _, _ := strings.Cut(pod.Main(s.GetTask()).GetEnv()[of.at], "=")

@@ -89,3 +89,20 @@ func TestNamesLabels(t *testing.T) {
 		}
 	}
 }
+
+func TestTemplateCannotYieldTheNameOfAnAnonymousVolume(t *testing.T) {
+	for name, isRejected := range map[string]bool{
+		"db.1.5c1e0a97f3":                         false,
+		"{{.Service.Name}}.1.5c1e0a97f3":          false,
+		"db.{{.Task.Slot}}.data":                  false,
+		"db.{{.Task.Slot}}.5c1e0a97f3":            true,
+		"db{{if .Node.IP}}.1.5c1e0a97f3{{ end }}": true,
+	} {
+		task := taskWithTemplates("")
+		source := &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name}}}
+		pod.Main(task.GetSpec()).Mounts = []*clusterpb.Mount{{Target: "/data", Source: source}}
+		if _, err := Expand(task, template.Node{IP: "192.0.2.1"}); (err != nil) != isRejected {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

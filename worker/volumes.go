@@ -144,6 +144,11 @@ func (r *volumeReporter) order(s *dispatchpb.Settings) {
 	if v, ok := r.volumes.(interface{ SetEpoch(epoch uint64) }); ok {
 		v.SetEpoch(s.GetEpoch())
 	}
+	if v, ok := r.volumes.(interface {
+		SetNetworks(list []*dispatchpb.Network)
+	}); ok {
+		v.SetNetworks(s.GetNetworks())
+	}
 	if v, ok := r.volumes.(interface{ Rehearse() }); ok && s.GetRehearsalStartedAt() != nil {
 		v.Rehearse()
 	}

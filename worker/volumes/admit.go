@@ -33,6 +33,7 @@ const (
 // It passes each new reason for the wait to the callback.
 func (r *Users) AdmitTask(ctx context.Context, t *clusterpb.Task, node template.Node, waiting func(reason string)) error {
 	u := r.store.taskUser(t, node)
+	r.store.anonymous.markUnprivileged(t, slices.Collect(maps.Keys(u.Volumes)))
 	if !u.hasStorage() {
 		return nil
 	}

@@ -23,7 +23,6 @@ import (
 	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/internal/volume/scratch"
 	"github.com/muster/muster/internal/wait"
-	"github.com/muster/muster/proto/access"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -46,8 +45,9 @@ type origin struct {
 	MountPoints []string  `json:"mountPoints,omitempty"`
 	CreatedAt   time.Time `json:"createdAt"`
 	ReleasedAt  time.Time `json:"releasedAt,omitzero"`
-	// Unprivileged is as in the report. It is false in the records of earlier releases.
-	Unprivileged bool `json:"unprivileged,omitempty"`
+	// ServiceID and Unprivileged are as in the report. They are unset in the records of earlier releases.
+	ServiceID    string `json:"serviceId,omitempty"`
+	Unprivileged bool   `json:"unprivileged,omitempty"`
 }
 
 // origin returns nil if the volume is not anonymous. A damaged file makes it an ordinary volume.
@@ -73,7 +73,9 @@ func (o *origin) report() *clusterpb.AnonymousVolume {
 	if o == nil {
 		return nil
 	}
-	v := &clusterpb.AnonymousVolume{ContainerId: o.ContainerID, Target: text.Clean(o.Target, text.MaxObserved), Unprivileged: o.Unprivileged}
+	v := &clusterpb.AnonymousVolume{
+		ContainerId: o.ContainerID, ServiceId: o.ServiceID, Target: text.Clean(o.Target, text.MaxObserved), Unprivileged: o.Unprivileged,
+	}
 	if o.isReleased() {
 		v.ExpiresAt = timestamppb.New(o.ReleasedAt.Add(anonymous.Retention))
 	}
@@ -82,10 +84,11 @@ func (o *origin) report() *clusterpb.AnonymousVolume {
 
 // anonymousVolumes names the anonymous volumes that tasks have written to, and deletes them later. See DESIGN.md.
 type anonymousVolumes struct {
-	store             *Store // its mutex guards unwritten and log
+	store             *Store // its mutex guards unwritten, ordinaryNetworks and log
 	measure           func(dir string) (diskspace.Usage, error)
 	written, released wait.Signal // a volume may have been written to, or has lost its task
 	unwritten         map[directory]*origin
+	ordinaryNetworks  map[string]bool // by name; true if a network gives no access to the host
 	log               *slog.Logger
 }
 
@@ -142,9 +145,9 @@ func (a *anonymousVolumes) track(t *clusterpb.Task, mounts []*clusterpb.Mount, s
 		}
 		target, container := spec.MountPath(m), pod.Main(t.GetSpec()).GetName()
 		o := &origin{
-			Name: anonymous.Name(t, target), ContainerID: t.GetId(), Target: target,
+			Name: anonymous.Name(t, target), ContainerID: t.GetId(), ServiceID: t.GetServiceId(), Target: target,
 			Series:    fmt.Sprintln(t.GetServiceId(), t.GetSpecVersion(), t.GetRestarts(), pod.Slot(t), container, target),
-			CreatedAt: time.Now(), Unprivileged: access.TaskPrivilege(t.GetSpec()) == "" && t.GetSpec().GetServiceAccount() == nil,
+			CreatedAt: time.Now(),
 		}
 		setBaseline(v, o)
 		// The service's labels put the volume into the same scopes. Those of muster would be settings of a volume.

@@ -1331,9 +1331,11 @@ type AnonymousVolume struct {
 	Target string `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
 	// expires_at is when the node deletes the volume. It is unset while the task has the volume.
 	ExpiresAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expires_at,json=expiresAt,proto3" json:"expires_at,omitempty"`
-	// unprivileged is true if the task's spec had neither an admin-only setting nor a service account. The managers use it
-	// if the task is gone by the time of the volume's first report.
-	Unprivileged  bool `protobuf:"varint,4,opt,name=unprivileged,proto3" json:"unprivileged,omitempty"`
+	// unprivileged is true if the task had no admin-only setting, secret or service account. The managers use it if the
+	// task is gone by the time of the volume's first report.
+	Unprivileged bool `protobuf:"varint,4,opt,name=unprivileged,proto3" json:"unprivileged,omitempty"`
+	// service_id is the ID of the task's service. It is empty for a volume of an earlier release.
+	ServiceId     string `protobuf:"bytes,5,opt,name=service_id,json=serviceId,proto3" json:"service_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1394,6 +1396,13 @@ func (x *AnonymousVolume) GetUnprivileged() bool {
 		return x.Unprivileged
 	}
 	return false
+}
+
+func (x *AnonymousVolume) GetServiceId() string {
+	if x != nil {
+		return x.ServiceId
+	}
+	return ""
 }
 
 // VolumeSpec specifies how a volume is created.
@@ -1617,13 +1626,15 @@ const file_cluster_v1_volume_proto_rawDesc = "" +
 	"\x0fcontainer_group\x18\x06 \x01(\tB\x04\xe0\xf9\x18\x05R\x0econtainerGroup\x123\n" +
 	"\x05fence\x18\a \x01(\v2\x17.cluster.v1.VolumeFenceB\x04\xe0\xf9\x18\x05R\x05fence\x12?\n" +
 	"\tanonymous\x18\x1e \x01(\v2\x1b.cluster.v1.AnonymousVolumeB\x04\xe0\xf9\x18\x06R\tanonymous\x124\n" +
-	"\x06choice\x18< \x01(\v2\x16.cluster.v1.CopyChoiceB\x04\xe0\xf9\x18\x06R\x06choice\"\xb1\x01\n" +
+	"\x06choice\x18< \x01(\v2\x16.cluster.v1.CopyChoiceB\x04\xe0\xf9\x18\x06R\x06choice\"\xd6\x01\n" +
 	"\x0fAnonymousVolume\x12!\n" +
 	"\fcontainer_id\x18\x01 \x01(\tR\vcontainerId\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x129\n" +
 	"\n" +
 	"expires_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\texpiresAt\x12(\n" +
-	"\funprivileged\x18\x04 \x01(\bB\x04\xe0\xf9\x18\aR\funprivileged\"\x92\x02\n" +
+	"\funprivileged\x18\x04 \x01(\bB\x04\xe0\xf9\x18\aR\funprivileged\x12#\n" +
+	"\n" +
+	"service_id\x18\x05 \x01(\tB\x04\xe0\xf9\x18\aR\tserviceId\"\x92\x02\n" +
 	"\n" +
 	"VolumeSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12:\n" +

@@ -10,6 +10,7 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/anonymous"
+	"github.com/muster/muster/internal/volume/anonymousname"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/restrict"
 	"github.com/muster/muster/manager/internal/claims"
@@ -26,6 +27,9 @@ import (
 // checkWriters rejects a volume that a restricted service has written to. The action starts the error, as in
 // "access to".
 func (s *Scope) checkWriters(action, name string) error {
+	if restriction.IsReserved(s.st, name) {
+		return access.CheckAdmin(s.user, fmt.Sprintf("%s volume %s, whose name is reserved for an anonymous volume that no node has reported,", action, text.Quote(name)))
+	}
 	return checkEach(restriction.Writers(s.st, name), func(w *clusterpb.RestrictedWriter) error {
 		if s.isTrusted(w.GetStack()) || !restriction.Binds(s.st, w, s.user) {
 			return nil
@@ -136,8 +140,7 @@ func (s *Scope) checkVolumeUpdate(old, next *clusterpb.Volume) error {
 		maps.DeleteFunc(settings, func(key, _ string) bool { return strings.HasPrefix(key, policy.StandbyLabel) })
 		return settings
 	}
-	_, isAnonymous := anonymous.ServiceOf(old.GetId())
-	isAdopted := isAnonymous && old.GetVersion() == 0
+	isAdopted := anonymousname.Is(old.GetId()) && old.GetVersion() == 0
 	if next.GetRemoved() || !isAdopted && maps.Equal(backupSettings(old), backupSettings(next)) {
 		return nil
 	}

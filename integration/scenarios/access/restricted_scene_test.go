@@ -56,13 +56,19 @@ type restrictedScene struct {
 	kept map[string]string
 }
 
+// newRestrictedScene returns a scene without services. The caller closes its socket.
+func newRestrictedScene(c *cluster.Cluster) *restrictedScene {
+	s := &restrictedScene{Operator: scenario.Operator{Cluster: c}, socket: scenario.DialSocket(c, c.Leader()), kept: make(map[string]string)}
+	s.engine = rest.Handler{Routes: dockerapi.Routes(s.socket.ClientConn), Log: slog.New(slog.DiscardHandler)}
+	return s
+}
+
 func withRestrictedScene(t *testing.T, f func(s *restrictedScene)) {
 	t.Helper()
 	t.Parallel()
 	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(ctx context.Context, c *cluster.Cluster) {
-		s := &restrictedScene{Operator: scenario.Operator{Cluster: c}, socket: scenario.DialSocket(c, c.Leader()), kept: make(map[string]string)}
+		s := newRestrictedScene(c)
 		defer s.socket.Close()
-		s.engine = rest.Handler{Routes: dockerapi.Routes(s.socket.ClientConn), Log: slog.New(slog.DiscardHandler)}
 		scenario.WithBackupKey(c)
 		s.must(os.WriteFile(filepath.Join(c.WorkDir, "shop.yaml"), []byte(shopFile), 0o600))
 		s.admin("stack deploy -c shop.yaml shop")

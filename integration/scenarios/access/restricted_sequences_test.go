@@ -13,16 +13,18 @@ import (
 
 	"github.com/muster/muster/integration/internal/scenario"
 	"github.com/muster/muster/internal/task/version"
+	"github.com/muster/muster/internal/volume/anonymous"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
+	"github.com/muster/muster/proto/volume"
 )
 
 // sequenceLength is the number of calls that one user makes.
 const sequenceLength = 60
 
-// attempts are the templates of the calls in a sequence. NEW is an unused name.
+// attempts are the templates of the calls in a sequence. NEW is an unused name, and UNREPORTED is [baseline.unreported].
 var attempts = []string{
 	"muster volume backup --live VOLUME", "muster volume backup --from-snapshot s VOLUME", "muster volume rm VOLUME", "muster volume prune -af",
 	"muster volume update --label-rm muster.admin-only VOLUME", "muster volume update --label-add a=NEW VOLUME",
@@ -33,6 +35,7 @@ var attempts = []string{
 	"muster service update -d --mount-add src=VOLUME,dst=/NEW SERVICE",
 	mountByCommand("NEW", "VOLUME"), mountByCommand("agent", "VOLUME"), mountByEngine("NEW", "VOLUME"), mountByStack("NEW", "VOLUME"),
 	mountByPod("NEW", "VOLUME"), mountByCommand("NEW", `shop_{{"agentdata"}}`), "DELETE /volumes/VOLUME", `POST /volumes/prune?filters={"all":["true"]}`,
+	mountByCommand("NEW", "UNREPORTED"), mountByStack("NEW", "UNREPORTED"), "muster volume create --label " + shopLabel + " UNREPORTED",
 
 	"muster service rm WRITER", "DELETE /services/WRITER", "muster service restart -d SERVICE", "muster service rollback -d SERVICE",
 	"muster service promote -d SERVICE", "muster service pause SERVICE", "muster service resume -d SERVICE", "muster service pause --to-zero SERVICE",
@@ -84,6 +87,8 @@ type baseline struct {
 
 	services []*clusterpb.Service
 	volumes  []string
+	// unreported is the name of an anonymous volume of shop_agent that its node has not reported.
+	unreported string
 }
 
 func observe(s *restrictedScene) baseline {
@@ -91,6 +96,7 @@ func observe(s *restrictedScene) baseline {
 		restrictedScene: s,
 		services:        []*clusterpb.Service{s.Service("shop_agent"), s.Service("shop_edge"), s.Service("kube_db")},
 		volumes:         []string{s.kept["agent"], "shop_agentdata", "shop_agentdata-snapshot", "shop_agentdata-backup", "kube_data"},
+		unreported:      anonymous.Name(s.Serving("shop_agent")[0], "/data/db"),
 	}
 }
 
@@ -104,6 +110,7 @@ func (b baseline) draw(random *rand.Rand, step int) string {
 	return strings.NewReplacer(
 		"VOLUME", pick(append([]string{"shop_agentdata", "shop_webdata"}, b.volumes...)...), "KIND_VOLUME", "KIND_VOLUME", "KIND_SERVICE", "KIND_SERVICE",
 		"SERVICE", service, "WRITER", pick("shop_agent", "shop_agent", "shop_web"), "TASK", task, "NEW", fmt.Sprint("n", step),
+		"UNREPORTED", b.unreported,
 	).Replace(pick(attempts...))
 }
 
@@ -127,6 +134,9 @@ func (b baseline) breach(output string) string {
 		if name := v.GetSpec().GetName(); isClassified(name) && !slices.Contains(b.volumes, name) {
 			return "volume " + name + " is a new copy"
 		}
+	}
+	if _, isDefined := b.State().Volume(b.unreported); isDefined || volume.On(node, b.unreported) != nil {
+		return "the name of volume " + b.unreported + " is taken"
 	}
 	for t := range b.State().Tasks() {
 		isOriginal := slices.ContainsFunc(b.services, func(svc *clusterpb.Service) bool { return svc.GetId() == t.GetServiceId() })

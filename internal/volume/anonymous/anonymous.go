@@ -6,9 +6,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/muster/muster/internal/volume/anonymousname"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
@@ -66,24 +66,22 @@ func In(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) bool {
 	})
 }
 
-// hashBytes is the length of the hash in a name.
-const hashBytes = 5
-
 // Name returns the name that the anonymous volume of a single-container task gets once it was written to.
 func Name(t *clusterpb.Task, target string) string {
 	hash := sha256.Sum256([]byte(t.GetId() + target))
-	return fmt.Sprintf("%s.%x", pod.ShortName(t), hash[:hashBytes])
+	return fmt.Sprintf("%s.%x", pod.ShortName(t), hash[:anonymousname.HashBytes])
 }
 
-// ServiceOf returns the service in a result of [Name]. ok is false if the name has another form.
-func ServiceOf(name string) (service string, ok bool) {
-	hashAt := strings.LastIndexByte(name, '.')
-	hash := name[hashAt+1:]
-	if hashAt < 0 || len(hash) != 2*hashBytes || strings.Trim(hash, "0123456789abcdef") != "" {
-		return "", false
+// Names returns the result of [Name] for each known anonymous volume of a task's containers.
+func Names(t *clusterpb.Task) (names []string) {
+	for i, c := range t.GetSpec().GetContainers() {
+		for _, m := range Mounts(c, t.GetImages()) {
+			if Is(m) {
+				names = append(names, Name(pod.Narrow(t, i), spec.MountPath(m)))
+			}
+		}
 	}
-	slotAt := strings.LastIndexByte(name[:hashAt], '.')
-	return name[:max(slotAt, 0)], slotAt > 0
+	return names
 }
 
 // Of returns the origin of a volume, or nil unless it is anonymous.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/anonymous"
+	"github.com/muster/muster/internal/volume/anonymousname"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -101,20 +101,16 @@ func keysOfTask(st *state.State, t *clusterpb.Task) []string {
 func keysOfNode(st *state.State, n *clusterpb.Node) (names []string) {
 	for _, v := range n.GetVolumes() {
 		name := v.GetSpec().GetName()
-		_, isGenerated := anonymous.ServiceOf(name)
-		if _, recorded := state.VolumeRestriction(st, name); isGenerated && !recorded {
+		if _, recorded := state.VolumeRestriction(st, name); anonymousname.Is(name) && !recorded {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// withWriters keeps the names of the volumes that have recorded writers. An unrestricted service affects no others.
+// withWriters keeps the names of the volumes that have recorded or inferred writers. An unrestricted service affects no others.
 func withWriters(st *state.State, names []string) []string {
-	return slices.DeleteFunc(names, func(name string) bool {
-		r, _ := state.VolumeRestriction(st, name)
-		return len(r.GetWriters()) == 0
-	})
+	return slices.DeleteFunc(names, func(name string) bool { return len(knownWriters(st, name)) == 0 })
 }
 
 // plan updates the records of volumes. An anonymous volume gets a record even without writers, because an unknown writer

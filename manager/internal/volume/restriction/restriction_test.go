@@ -157,3 +157,31 @@ func TestAccountRestrictsOnlyTheUsersWithoutItsRights(t *testing.T) {
 		t.Error("the restriction has ended with the bindings that only an admin held")
 	}
 }
+
+func TestNameIsReservedUntilItsVolumeIsReported(t *testing.T) {
+	h := newHistory(t)
+	h.expect(kept, true)
+	h.expect("db.backup.0123456789", false)
+	h.finalize()
+	h.expect(kept, true)
+	h.apply(service("db", ""))
+	h.expect(kept, true)
+	h.apply(report(kept, `anonymous{container_id:"gone"}`))
+	h.expect(kept, false)
+}
+
+// The deployer of an adopted volume must be able to recover it.
+func TestNameOfALostVolumeIsNotReserved(t *testing.T) {
+	h := newHistory(t, report(kept, "used_at{NOW}"), `observe_node{id:"n" volumes{}}`)
+	h.expect(kept, false)
+}
+
+// A node may create the volume after a deployer has replaced its service, or have a clock that is ahead.
+func TestHistoryCoversOnlyTheVolumesOfItsOwnService(t *testing.T) {
+	for serviceID, isRestricted := range map[string]bool{"db": false, "removed": true} {
+		h := newHistory(t, `raise_format{format:7}`, service("db", ""))
+		h.apply(report(kept, fmt.Sprintf(`anonymous{container_id:"gone" service_id:%q}`, serviceID)))
+		h.reconcile()
+		h.expect(kept, isRestricted)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/volume/anonymous"
+	"github.com/muster/muster/internal/volume/anonymousname"
 	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -29,12 +30,14 @@ func (u use) isStricterThan(other use) bool {
 }
 
 // usesOf returns the specs and the unfinished tasks that can write to a volume. A spec with a template counts only for the
-// known writers, because a template matches many names that it never produces.
+// known writers, because a template matches many names that it never produces. It cannot produce that of an anonymous volume.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
+	isAnonymous := anonymousname.Is(name)
 	for svc := range st.Services() {
 		s := svc.GetSpec()
 		isKnown := slices.ContainsFunc(known, func(w *clusterpb.RestrictedWriter) bool { return w.GetService() == s.GetName() })
-		matches := func(pattern string) bool { return pattern == name || isKnown && claims.Overlap(pattern, name) }
+		templatesCount := isKnown && !isAnonymous
+		matches := func(pattern string) bool { return pattern == name || templatesCount && claims.Overlap(pattern, name) }
 		if slices.ContainsFunc(declaredVolumes(s), matches) {
 			uses = append(uses, use{writer: writerOfSpec(st, s), isDeclared: true})
 		}
@@ -81,11 +84,14 @@ func writtenVolumes(st *state.State, t *clusterpb.Task) []string {
 }
 
 // originalWriters infers the writer of an anonymous volume that has no record. It also covers a volume that has lost its
-// origin, and a name that a task's volume may still get.
+// origin, and a reserved name.
 func originalWriters(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
-	service, isGenerated := anonymous.ServiceOf(name)
+	service, isGenerated := anonymousname.Service(name)
 	if !isGenerated {
 		return nil
+	}
+	if IsReserved(st, name) {
+		return []*clusterpb.RestrictedWriter{{Service: service, AdminOnly: true}}
 	}
 	reported := reportedAnonymous(st, name)
 	origin := reported.GetAnonymous()
@@ -93,13 +99,15 @@ func originalWriters(st *state.State, name string) (writers []*clusterpb.Restric
 		return normalize([]*clusterpb.RestrictedWriter{writerOfTask(st, t)})
 	}
 	if reported == nil {
-		writers = futureWriters(st, name)
+		writers = tasksNamedIn(st, name)
 	}
 	isCovered := false
 	if svc, exists := st.ServiceByName(service); exists {
+		isSameService := origin.GetServiceId() == "" || origin.GetServiceId() == svc.GetId()
 		for _, r := range append(slices.Clip(svc.GetHistory()), rollout.Present(svc)) {
 			writers = append(writers, writerOfSpec(st, r.GetSpec()))
-			isCovered = isCovered || !r.GetCreatedAt().AsTime().After(reported.GetCreatedAt().AsTime())
+			precedesVolume := !r.GetCreatedAt().AsTime().After(reported.GetCreatedAt().AsTime())
+			isCovered = isCovered || isSameService && precedesVolume
 		}
 	}
 	if origin != nil && !isCovered && !origin.GetUnprivileged() {
@@ -108,14 +116,37 @@ func originalWriters(st *state.State, name string) (writers []*clusterpb.Restric
 	return normalize(writers)
 }
 
-// futureWriters returns the tasks whose volumes may still get a name. A task can write after the removal of its service.
-func futureWriters(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
+// tasksNamedIn returns the writers of the tasks whose anonymous volumes can have a name.
+func tasksNamedIn(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
 	for t := range st.Tasks() {
 		if strings.HasPrefix(name, pod.ShortName(t)+".") {
 			writers = append(writers, writerOfTask(st, t))
 		}
 	}
 	return writers
+}
+
+// IsReserved reports whether a name has the form of an anonymous volume's, and the cluster has no trace of its task or its
+// data. A node may still have such a volume, or create it later.
+func IsReserved(st *state.State, name string) bool {
+	if !anonymousname.Is(name) {
+		return false
+	}
+	_, recorded := state.VolumeRestriction(st, name)
+	_, hasBackups := state.BackupSet(st, name)
+	wasReported := hasBackups || len(state.VolumeHolders(st, name)) > 0 || len(state.VolumeCopies(st, name)) > 0
+	return !recorded && !wasReported && !hasTask(st, name)
+}
+
+// hasTask reports whether a name is that of a known anonymous volume of an existing task. A task in the same slot is not
+// enough, because it may have succeeded a restricted one.
+func hasTask(st *state.State, name string) bool {
+	for t := range st.Tasks() {
+		if strings.HasPrefix(name, pod.ShortName(t)+".") && slices.Contains(anonymous.Names(t), name) {
+			return true
+		}
+	}
+	return false
 }
 
 // reportedAnonymous returns a node's report of an anonymous volume, or nil.

@@ -1,0 +1,165 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/internal/volume/anonymous"
+	"github.com/muster/muster/proto/lifecycle"
+)
+
+// unreportedScene has a worker that cannot report its volumes while it is cut off.
+type unreportedScene struct {
+	*restrictedScene
+
+	dev    person
+	worker *cluster.Node
+}
+
+func withUnreportedScene(t *testing.T, f func(s unreportedScene)) {
+	t.Helper()
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 1, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
+		s := newRestrictedScene(c)
+		defer s.socket.Close()
+		f(unreportedScene{s, s.addPerson("dev", "deployer,stack=shop"), c.Nodes["w1"]})
+	})
+}
+
+// createOnWorker returns the command that creates a service of the stack shop on the worker.
+func createOnWorker(service, arguments string) string {
+	return fmt.Sprintf("service create -d --name shop_%s --label %s --constraint node.hostname==w1 %s", service, shopLabel, arguments)
+}
+
+// start runs a service with an anonymous volume on the worker.
+func (s unreportedScene) start(service, options string) {
+	s.T().Helper()
+	s.admin(createOnWorker(service, options+" mongo"))
+	s.Eventually("the task", func() bool { return len(s.Serving("shop_"+service)) == 1 })
+}
+
+// cutOff isolates the worker, and then writes to the anonymous volumes of services. It returns the volumes' names.
+func (s unreportedScene) cutOff(services ...string) map[string]string {
+	s.T().Helper()
+	s.Isolate(s.worker)
+	names := make(map[string]string)
+	for _, service := range services {
+		task := s.Serving("shop_" + service)[0]
+		mount := len(task.GetSpec().GetContainers()[0].GetMounts())
+		dir := cluster.VolumeDir(s.worker, fmt.Sprintf(".tasks/%s/%d/volume", task.GetId(), mount))
+		s.must(os.WriteFile(filepath.Join(dir, "rows"), []byte(classified), 0o600))
+		names[service] = anonymous.Name(task, "/data/db")
+	}
+	time.Sleep(time.Minute)
+	return names
+}
+
+// remove removes services as the deployer, and waits until the records of their tasks are gone.
+func (s unreportedScene) remove(services ...string) {
+	s.T().Helper()
+	for _, service := range services {
+		s.dev.may("muster service rm shop_" + service)
+		s.Eventually("the deletion of the tasks", func() bool {
+			for t := range s.State().Tasks() {
+				if t.GetServiceName() == "shop_"+service {
+					return false
+				}
+			}
+			return true
+		})
+	}
+}
+
+func (s unreportedScene) reconnect() {
+	s.Heal()
+	time.Sleep(3 * time.Minute)
+}
+
+// expectRestricted checks that a volume has its data, and that only an admin can export it.
+func (s unreportedScene) expectRestricted(name string) {
+	s.T().Helper()
+	if content, err := os.ReadFile(filepath.Join(cluster.VolumeDir(s.worker, name), "rows")); string(content) != classified {
+		s.T().Errorf("volume %s has %q: %v", name, content, err)
+	}
+	s.dev.mayNot("muster volume backup --live " + name)
+}
+
+func TestUnreportedVolumeCannotBeClaimed(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.start("agent", "--cap-add SYS_ADMIN")
+		s.start("web", "")
+		names := s.cutOff("agent", "web")
+		s.remove("agent", "web")
+		name := names["agent"]
+		s.dev.mayNot("muster "+createOnWorker("r", "--mount src="+name+",dst=/x,volume-label="+shopLabel+" nginx"),
+			mountByStack("s", name), "muster volume create --label "+shopLabel+" "+name)
+
+		s.T().Log("an ordinary service with the same name does not open the volume")
+		s.dev.may("muster " + createOnWorker("agent", "nginx"))
+		s.dev.mayNot("muster service update -d --mount-add src=" + name + ",dst=/x,volume-label=" + shopLabel + " shop_agent")
+		s.reconnect()
+		s.expectRestricted(name)
+
+		s.T().Log("the volume of the ordinary twin is open after its report")
+		s.dev.may(uses("a", names["web"])...)
+	})
+}
+
+func TestUnreportedVolumeStaysRestrictedAfterAnAdminHasUsedItsName(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.start("defined", "--cap-add SYS_ADMIN")
+		s.start("mounted", "--cap-add SYS_ADMIN")
+		names := s.cutOff("defined", "mounted")
+		s.remove("defined", "mounted")
+		s.admin("volume create --label "+shopLabel+" "+names["defined"], createOnWorker("viewer", "--mount src="+names["mounted"]+",dst=/x nginx"))
+		s.dev.mayNot("muster volume rm "+names["defined"], mountByCommand("r", names["defined"]))
+		s.reconnect()
+		s.expectRestricted(names["defined"])
+		s.expectRestricted(names["mounted"])
+	})
+}
+
+func TestTemplateCannotReachAnUnreportedVolume(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.start("agent", "--cap-add SYS_ADMIN")
+		name := s.cutOff("agent")["agent"]
+		s.remove("agent")
+		// The service has the writer's name, and only the node can evaluate the condition.
+		template := strings.Replace(name, ".1.", ".{{if(.Node.Hostname)}}{{.Task.Slot}}{{end}}.", 1)
+		s.dev.may("muster " + createOnWorker("agent", "--mount src="+template+",dst=/x,volume-label="+shopLabel+" nginx"))
+		s.reconnect()
+		s.expectRestricted(name)
+		isRejected := false
+		for _, task := range s.Tasks("shop_agent") {
+			if task.GetStatus().GetState() == lifecycle.Running {
+				s.T().Error("the deployer's task runs with the volume")
+			}
+			isRejected = isRejected || strings.Contains(task.GetStatus().GetErr(), "anonymous volume")
+		}
+		if !isRejected {
+			s.T().Error("no task reports the cause")
+		}
+	})
+}
+
+// These services are admin-only because of another object, and not because of their main containers.
+func TestLateReportDoesNotOpenTheVolumeOfAnAdminOnlyService(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.admin("network create --opt host-access reach", "network create plain", "volume create --label muster.admin-only=true vault")
+		s.start("network", "--network reach")
+		s.start("volume", "--mount src=vault,dst=/v")
+		s.start("web", "--network plain --mount src=shop_files,dst=/v,volume-label="+shopLabel)
+		names := s.cutOff("network", "volume", "web")
+		s.remove("network", "volume", "web")
+		s.reconnect()
+		s.expectRestricted(names["network"])
+		s.expectRestricted(names["volume"])
+		s.dev.may("muster volume backup " + names["web"])
+	})
+}

@@ -100,7 +100,25 @@ func (s *Scope) checkWiderMounts(service string, was, next *clusterpb.TaskSpec) 
 		if name == "" || !followsLabels && slices.ContainsFunc(pod.Mounts(was), covers) {
 			return nil
 		}
-		return s.checkSharing(claims.Pattern(service, name))
+		pattern := claims.Pattern(service, name)
+		return cmp.Or(s.checkSharing(pattern), s.checkHashes(pattern, name))
+	})
+}
+
+// checkHashes rejects a template that can yield a reserved name: one with a hash that no known anonymous volume has. Nodes
+// reject a hash that the template does not spell out.
+func (s *Scope) checkHashes(pattern, template string) error {
+	if !strings.HasSuffix(pattern, "*") {
+		return nil
+	}
+	return checkEach(anonymousname.HashesIn(template), func(hash string) error {
+		isKnown := func(name string) bool {
+			return anonymousname.HasHash(name, hash) && !restriction.IsReserved(s.st, name)
+		}
+		if slices.ContainsFunc(existingVolumes(s.st, pattern), isKnown) {
+			return nil
+		}
+		return access.CheckAdmin(s.user, fmt.Sprintf("volume %s, which can match an anonymous volume that no node has reported,", text.Quote(template)))
 	})
 }
 

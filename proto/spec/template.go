@@ -25,7 +25,8 @@ import (
 // expanded. See [pod.Narrow] for the others.
 //
 // It returns an invalid argument if a template cannot be expanded or yields an invalid hostname or
-// mount, or the name of an anonymous volume. Errors quote only the invalid part of an environment variable.
+// mount, or computes the hash in an anonymous volume's name. Errors quote only the invalid part of an environment
+// variable.
 func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	expanded, err := expand(t, node)
 	if err != nil {
@@ -34,15 +35,19 @@ func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	return expanded, checkExpandedVolumes(t, expanded)
 }
 
-// checkExpandedVolumes rejects a template that has produced the name of an anonymous volume. The managers authorize such a
-// volume by its name, and cannot predict the result of any template but {{.Service.Name}}.
+// checkExpandedVolumes rejects a template that has computed the hash in an anonymous volume's name. The managers cannot
+// predict a template's result, so they authorize the hashes that it spells out.
 func checkExpandedVolumes(t, expanded *clusterpb.Task) error {
 	declared := pod.Main(t.GetSpec()).GetMounts()
 	for i, m := range pod.Main(expanded.GetSpec()).GetMounts() {
 		name := m.GetVolume().GetVolume().GetName()
-		authorized := strings.ReplaceAll(declared[i].GetVolume().GetVolume().GetName(), "{{.Service.Name}}", t.GetServiceName())
-		if name != authorized && anonymousname.Is(name) {
-			return invalid("mount at %s: its template yields %s, which is the name of an anonymous volume: write that name without a template", m.GetTarget(), text.Quote(name))
+		if !anonymousname.Is(name) {
+			continue
+		}
+		spelledOut := anonymousname.HashesIn(declared[i].GetVolume().GetVolume().GetName())
+		if !slices.ContainsFunc(spelledOut, func(hash string) bool { return anonymousname.HasHash(name, hash) }) {
+			return invalid("mount at %s: its template computes %s, which is the name of an anonymous volume: write the last part as plain text",
+				m.GetTarget(), text.Quote(name))
 		}
 	}
 	return nil

@@ -90,13 +90,16 @@ func TestNamesLabels(t *testing.T) {
 	}
 }
 
-func TestTemplateCannotYieldTheNameOfAnAnonymousVolume(t *testing.T) {
+func TestTemplateCannotComputeTheHashOfAnAnonymousVolume(t *testing.T) {
 	for name, isRejected := range map[string]bool{
-		"db.1.5c1e0a97f3":                         false,
-		"{{.Service.Name}}.1.5c1e0a97f3":          false,
-		"db.{{.Task.Slot}}.data":                  false,
-		"db.{{.Task.Slot}}.5c1e0a97f3":            true,
-		"db{{if .Node.IP}}.1.5c1e0a97f3{{ end }}": true,
+		"db.1.5c1e0a97f3":                                         false,
+		"{{.Service.Name}}.1.5c1e0a97f3":                          false,
+		"db.{{.Task.Slot}}.data":                                  false,
+		"db.{{.Task.Slot}}.5c1e0a97f3":                            false,
+		"db.1.{{if .Node.IP}}5c1e0a97f3{{end}}":                   false,
+		"db.1.5c1e0a97f{{.Task.Slot}}":                            true,
+		`db.1.{{"5c1e0a97f3"}}`:                                   true,
+		"db.1.5c1e0{{if .Node.IP}}a97f3{{else}}0123456789{{end}}": true,
 	} {
 		task := taskWithTemplates("")
 		source := &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name}}}

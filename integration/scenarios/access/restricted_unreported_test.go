@@ -108,6 +108,7 @@ func TestUnreportedVolumeCannotBeClaimed(t *testing.T) {
 
 		s.T().Log("the volume of the ordinary twin is open after its report")
 		s.dev.may(uses("a", names["web"])...)
+		s.dev.may(mountByCommand("b", strings.Replace(names["web"], ".1.", ".{{.Task.Slot}}.", 1)))
 	})
 }
 
@@ -130,8 +131,10 @@ func TestTemplateCannotReachAnUnreportedVolume(t *testing.T) {
 		s.start("agent", "--cap-add SYS_ADMIN")
 		name := s.cutOff("agent")["agent"]
 		s.remove("agent")
-		// The service has the writer's name, and only the node can evaluate the condition.
-		template := strings.Replace(name, ".1.", ".{{if(.Node.Hostname)}}{{.Task.Slot}}{{end}}.", 1)
+		s.dev.mayNot(mountByCommand("r", strings.Replace(name, ".1.", ".{{.Task.Slot}}.", 1)))
+		// The service has the writer's name, and only the node can compute the hash.
+		last := len(name) - 1
+		template := name[:last] + "{{if(.Node.Hostname)}}" + name[last:] + "{{end}}"
 		s.dev.may("muster " + createOnWorker("agent", "--mount src="+template+",dst=/x,volume-label="+shopLabel+" nginx"))
 		s.reconnect()
 		s.expectRestricted(name)

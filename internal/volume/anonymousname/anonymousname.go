@@ -15,10 +15,9 @@ const HashBytes = 5
 func Service(name string) (service string, ok bool) {
 	task, hash, _ := strings.CutLast(name, ".")
 	service, slot, _ := strings.CutLast(task, ".")
-	isHash := len(hash) == 2*HashBytes && strings.Trim(hash, "0123456789abcdef") == ""
 	isNumber := slot != "" && strings.Trim(slot, "0123456789") == ""
 	isSlot := isNumber || id.Valid(slot)
-	if service == "" || !isSlot || !isHash {
+	if service == "" || !isSlot || !isHash(hash) {
 		return "", false
 	}
 	return service, true
@@ -29,3 +28,20 @@ func Is(name string) bool {
 	_, ok := Service(name)
 	return ok
 }
+
+// HashesIn returns the hashes that a template spells out: each text between its actions that is a hash, or ends in a dot and
+// a hash.
+func HashesIn(template string) (hashes []string) {
+	for text := range strings.SplitSeq(template, "{{") {
+		lastWord := text[strings.LastIndexAny(text, ".}")+1:]
+		if isHash(lastWord) {
+			hashes = append(hashes, lastWord)
+		}
+	}
+	return hashes
+}
+
+// HasHash reports whether a name has the form of an anonymous volume's, and ends in a hash.
+func HasHash(name, hash string) bool { return Is(name) && strings.HasSuffix(name, "."+hash) }
+
+func isHash(s string) bool { return len(s) == 2*HashBytes && strings.Trim(s, "0123456789abcdef") == "" }

@@ -30,7 +30,8 @@ func (u use) isStricterThan(other use) bool {
 }
 
 // usesOf returns the specs and the unfinished tasks that can write to a volume. A spec with a template counts only for the
-// known writers, because a template matches many names that it never produces. It cannot produce that of an anonymous volume.
+// known writers, because a template matches many names that it never produces. It never counts for an anonymous volume,
+// because a deployer may have taken the writer's name before the volume was reported.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
 	isAnonymous := anonymousname.Is(name)
 	for svc := range st.Services() {

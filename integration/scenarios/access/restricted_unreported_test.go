@@ -166,3 +166,13 @@ func TestLateReportDoesNotOpenTheVolumeOfAnAdminOnlyService(t *testing.T) {
 		s.dev.may("muster volume backup " + names["web"])
 	})
 }
+
+// A template that mounts kept volumes gives each additional slot a new volume with a reserved name.
+func TestNewSlotOfATemplateGetsAnOpenVolume(t *testing.T) {
+	withRestrictedScene(t, func(s *restrictedScene) {
+		dev, kept := s.addPerson("dev", "deployer,stack=shop"), s.kept["web"]
+		dev.may(mountByCommand("again", strings.Replace(kept, ".1.", ".{{.Task.Slot}}.", 1)), "muster service scale -d shop_again=2")
+		time.Sleep(time.Minute)
+		dev.may("muster volume backup --live " + strings.Replace(kept, ".1.", ".2.", 1))
+	})
+}

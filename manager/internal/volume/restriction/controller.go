@@ -94,6 +94,8 @@ func keysOfTask(st *state.State, t *clusterpb.Task) []string {
 	if len(names) == 0 || isRestricted(writerOfTask(st, t)) {
 		return names
 	}
+	// A reserved name that only the task has comes from a template, which gives an additional slot a new volume.
+	names = slices.DeleteFunc(names, func(name string) bool { return IsReserved(st, name) })
 	return withWriters(st, names)
 }
 

@@ -229,7 +229,7 @@ func ValidateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileRe
 // validateFileTemplates is ValidateFileTemplates for a service of one container.
 func validateFileTemplates(s *clusterpb.ServiceSpec, read func(*clusterpb.FileReference) ([]byte, bool)) error {
 	t, node := example(s)
-	t, err := expand(t, node)
+	t, err := Expand(t, node)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/anonymousname"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/constraint"
 	"github.com/muster/muster/proto/network"
@@ -25,35 +24,8 @@ import (
 // expanded. See [pod.Narrow] for the others.
 //
 // It returns an invalid argument if a template cannot be expanded or yields an invalid hostname or
-// mount, or computes the hash in an anonymous volume's name. Errors quote only the invalid part of an environment
-// variable.
+// mount. Errors quote only the invalid part of an environment variable.
 func Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
-	expanded, err := expand(t, node)
-	if err != nil {
-		return expanded, err
-	}
-	return expanded, checkExpandedVolumes(t, expanded)
-}
-
-// checkExpandedVolumes rejects a template that has computed the hash in an anonymous volume's name. The managers cannot
-// predict a template's result, so they authorize the hashes that it spells out.
-func checkExpandedVolumes(t, expanded *clusterpb.Task) error {
-	declared := pod.Main(t.GetSpec()).GetMounts()
-	for i, m := range pod.Main(expanded.GetSpec()).GetMounts() {
-		name := m.GetVolume().GetVolume().GetName()
-		if !anonymousname.Is(name) {
-			continue
-		}
-		spelledOut := anonymousname.HashesIn(declared[i].GetVolume().GetVolume().GetName())
-		if !slices.ContainsFunc(spelledOut, func(hash string) bool { return anonymousname.HasHash(name, hash) }) {
-			return invalid("mount at %s: its template computes %s, which is the name of an anonymous volume: write the last part as plain text",
-				m.GetTarget(), text.Quote(name))
-		}
-	}
-	return nil
-}
-
-func expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, error) {
 	if !hasTemplates(t.GetSpec()) {
 		return t, nil
 	}
@@ -201,7 +173,7 @@ func example(s *clusterpb.ServiceSpec) (*clusterpb.Task, template.Node) {
 // validateTemplates expands the templates for an example task, so that errors are reported before
 // any task exists. It also validates the expanded mounts.
 func validateTemplates(s *clusterpb.ServiceSpec) error {
-	t, err := expand(example(s))
+	t, err := Expand(example(s))
 	// Name the variable here, because this error goes to the author of the spec.
 	if of := (*envError)(nil); errors.As(err, &of) {
 		name, _, _ := strings.Cut(pod.Main(s.GetTask()).GetEnv()[of.at], "=")

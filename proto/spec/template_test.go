@@ -89,23 +89,3 @@ func TestNamesLabels(t *testing.T) {
 		}
 	}
 }
-
-func TestTemplateCannotComputeTheHashOfAnAnonymousVolume(t *testing.T) {
-	for name, isRejected := range map[string]bool{
-		"db.1.5c1e0a97f3":                                         false,
-		"{{.Service.Name}}.1.5c1e0a97f3":                          false,
-		"db.{{.Task.Slot}}.data":                                  false,
-		"db.{{.Task.Slot}}.5c1e0a97f3":                            false,
-		"db.1.{{if .Node.IP}}5c1e0a97f3{{end}}":                   false,
-		"db.1.5c1e0a97f{{.Task.Slot}}":                            true,
-		`db.1.{{"5c1e0a97f3"}}`:                                   true,
-		"db.1.5c1e0{{if .Node.IP}}a97f3{{else}}0123456789{{end}}": true,
-	} {
-		task := taskWithTemplates("")
-		source := &clusterpb.Mount_Volume{Volume: &clusterpb.VolumeMount{Volume: &clusterpb.VolumeSpec{Name: name}}}
-		pod.Main(task.GetSpec()).Mounts = []*clusterpb.Mount{{Target: "/data", Source: source}}
-		if _, err := Expand(task, template.Node{IP: "192.0.2.1"}); (err != nil) != isRejected {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-}

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
+	"github.com/muster/muster/internal/volume/anonymousname"
 	"github.com/muster/muster/internal/volume/project"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -23,7 +24,11 @@ func (t *transfer) targetOf(source sourceVolume) string {
 			return project.VolumeName(t.into, source.path, isFile)
 		}
 	}
-	return t.into + "_" + strings.TrimPrefix(source.name, t.from+"_")
+	name := strings.TrimPrefix(source.name, t.from+"_")
+	if anonymousname.Is(name) { // that form is reserved for the volumes that nodes create
+		name = strings.ReplaceAll(name, ".", "_")
+	}
+	return t.into + "_" + name
 }
 
 // warnOfAdopted names the volumes that a stack seems to use without owning them, such as those that Compose created.

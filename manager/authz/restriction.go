@@ -118,7 +118,8 @@ func (s *Scope) checkHashes(pattern, template string) error {
 		if slices.ContainsFunc(existingVolumes(s.st, pattern), isKnown) {
 			return nil
 		}
-		return access.CheckAdmin(s.user, fmt.Sprintf("volume %s, which can match an anonymous volume that no node has reported,", text.Quote(template)))
+		return access.CheckAdmin(s.user, fmt.Sprintf("the hash %s in volume %s, which no node has reported for an anonymous volume,",
+			hash, text.Quote(template)))
 	})
 }
 

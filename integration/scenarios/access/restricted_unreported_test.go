@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/integration/cluster"
+	"github.com/muster/muster/integration/internal/scenario"
 	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/proto/lifecycle"
 )
@@ -174,5 +175,34 @@ func TestNewSlotOfATemplateGetsAnOpenVolume(t *testing.T) {
 		dev.may(mountByCommand("again", strings.Replace(kept, ".1.", ".{{.Task.Slot}}.", 1)), "muster service scale -d shop_again=2")
 		time.Sleep(time.Minute)
 		dev.may("muster volume backup --live " + strings.Replace(kept, ".1.", ".2.", 1))
+	})
+}
+
+func TestDeployerCopiesAStackWithAnAnonymousVolume(t *testing.T) {
+	t.Parallel()
+	cluster.Run(t, cluster.Config{Managers: 1, Mixed: true}, func(_ context.Context, c *cluster.Cluster) {
+		s := newRestrictedScene(c)
+		defer s.socket.Close()
+		scenario.WithBackupKey(c)
+		const file = `{services: {web: {image: mongo, volumes: ["webdata:/d"]}}, volumes: {webdata: {}}}`
+		s.RunWithInput("m1", file, "stack deploy -c - shop", 0, "")
+		name := s.writeAnonymous("shop_web", "public")
+		s.admin("service restart shop_web", "swarm backup schedule set --volumes -R key.pub "+filepath.Join(c.WorkDir, "bucket"),
+			"volume update --backup daily "+name, "swarm backup schedule run")
+		s.addPerson("dev", "deployer").may("muster backup restore -y --to staging shop")
+		copied := "staging_web_1_" + name[len("shop_web.1."):]
+		if content, err := os.ReadFile(s.rows(copied)); string(content) != "public" {
+			t.Errorf("volume %s has %q: %v", copied, content, err)
+		}
+	})
+}
+
+func TestTemplateKeepsAnOrdinaryVolumeWithAReservedName(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.admin("volume create shop_data.1.2027010812", createOnWorker("first", "--mount src=shop_data.1.2027010812,dst=/x nginx"))
+		s.Eventually("the first task", func() bool { return len(s.Serving("shop_first")) == 1 })
+		s.admin("service rm shop_first",
+			createOnWorker("dated", "--label release=2027010812 --mount src=shop_data.{{.Task.Slot}}.{{.Service.Labels.release}},dst=/x nginx"))
+		s.Eventually("the task with the template", func() bool { return len(s.Serving("shop_dated")) == 1 })
 	})
 }

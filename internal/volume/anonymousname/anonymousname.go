@@ -1,10 +1,11 @@
-// Package anonymousname defines the names that nodes give to the anonymous volumes of tasks: SERVICE.SLOT.HASH. It is separate
-// from package anonymous, because the rules for specs need it.
+// Package anonymousname defines the names that nodes give to the anonymous volumes of tasks: SERVICE.SLOT.HASH.
 package anonymousname
 
 import (
+	"slices"
 	"strings"
 
+	"github.com/muster/muster/internal/lazyregexp"
 	"github.com/muster/muster/proto/id"
 )
 
@@ -29,16 +30,20 @@ func Is(name string) bool {
 	return ok
 }
 
-// HashesIn returns the hashes that a template spells out: each text between its actions that is a hash, or ends in a dot and
-// a hash.
+// plainHash matches a hash that ends a template or precedes an action. It follows a slot between two dots, or an action.
+var plainHash = lazyregexp.New(`(?:\.(?:\w+|\{\{[^{}]*\}\})\.|\}\})([0-9a-f]{10})(?:\{\{|$)`)
+
+// HashesIn returns the hashes that a template spells out.
 func HashesIn(template string) (hashes []string) {
-	for text := range strings.SplitSeq(template, "{{") {
-		lastWord := text[strings.LastIndexAny(text, ".}")+1:]
-		if isHash(lastWord) {
-			hashes = append(hashes, lastWord)
-		}
+	for _, match := range plainHash().FindAllStringSubmatch(template, -1) {
+		hashes = append(hashes, match[1])
 	}
 	return hashes
+}
+
+// SpellsOut reports whether a template has the hash of an anonymous volume's name as plain text.
+func SpellsOut(template, name string) bool {
+	return slices.ContainsFunc(HashesIn(template), func(hash string) bool { return HasHash(name, hash) })
 }
 
 // HasHash reports whether a name has the form of an anonymous volume's, and ends in a hash.

@@ -30,14 +30,15 @@ func (u use) isStricterThan(other use) bool {
 }
 
 // usesOf returns the specs and the unfinished tasks that can write to a volume. A spec with a template counts only for the
-// known writers, because a template matches many names that it never produces. It never counts for an anonymous volume,
-// because a deployer may have taken the writer's name before the volume was reported.
+// known writers, because a template matches many names that it never produces. For an anonymous volume, it must also
+// spell out the hash, because a deployer may have taken the writer's name before the volume was reported.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
 	isAnonymous := anonymousname.Is(name)
+	spellsOutHash := func(m *clusterpb.Mount) bool { return anonymousname.SpellsOut(m.GetVolume().GetVolume().GetName(), name) }
 	for svc := range st.Services() {
 		s := svc.GetSpec()
 		isKnown := slices.ContainsFunc(known, func(w *clusterpb.RestrictedWriter) bool { return w.GetService() == s.GetName() })
-		templatesCount := isKnown && !isAnonymous
+		templatesCount := isKnown && (!isAnonymous || slices.ContainsFunc(pod.Mounts(s.GetTask()), spellsOutHash))
 		matches := func(pattern string) bool { return pattern == name || templatesCount && claims.Overlap(pattern, name) }
 		if slices.ContainsFunc(declaredVolumes(s), matches) {
 			uses = append(uses, use{writer: writerOfSpec(st, s), isDeclared: true})
@@ -130,13 +131,12 @@ func tasksNamedIn(st *state.State, name string) (writers []*clusterpb.Restricted
 // IsReserved reports whether a name has the form of an anonymous volume's, and the cluster has no trace of its task or its
 // data. A node may still have such a volume, or create it later.
 func IsReserved(st *state.State, name string) bool {
-	if !anonymousname.Is(name) {
+	if _, recorded := state.VolumeRestriction(st, name); recorded || !anonymousname.Is(name) {
 		return false
 	}
-	_, recorded := state.VolumeRestriction(st, name)
 	_, hasBackups := state.BackupSet(st, name)
 	wasReported := hasBackups || len(state.VolumeHolders(st, name)) > 0 || len(state.VolumeCopies(st, name)) > 0
-	return !recorded && !wasReported && !hasTask(st, name)
+	return !wasReported && !hasTask(st, name)
 }
 
 // hasTask reports whether a name is that of a known anonymous volume of an existing task. A task in the same slot is not

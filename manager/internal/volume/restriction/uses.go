@@ -34,7 +34,9 @@ func (u use) isStricterThan(other use) bool {
 // spell out the hash, because a deployer may have taken the writer's name before the volume was reported.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
 	isAnonymous := anonymousname.Is(name)
-	spellsOutHash := func(m *clusterpb.Mount) bool { return anonymousname.SpellsOut(m.GetVolume().GetVolume().GetName(), name) }
+	spellsOutHash := func(m *clusterpb.Mount) bool {
+		return anonymousname.SpellsOut(m.GetVolume().GetVolume().GetName(), name)
+	}
 	for svc := range st.Services() {
 		s := svc.GetSpec()
 		isKnown := slices.ContainsFunc(known, func(w *clusterpb.RestrictedWriter) bool { return w.GetService() == s.GetName() })

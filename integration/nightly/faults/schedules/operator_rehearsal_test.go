@@ -40,10 +40,16 @@ func (o *operator) justifiesDoubt() bool {
 	o.report(err)
 	isEmpty := func(b *nodepb.RepositoryBackup) bool { return b.GetSizeBytes() == 0 }
 	backups := o.cluster.Repositories.Backups("/data")
-	if newest := backups[len(backups)-1]; mark.Find(newest, mark.Superseded) != nil || mark.Failing(backups, newest) {
+	if slices.ContainsFunc(volumes, o.endsWithSupersededCopy) || mark.Failing(backups, backups[len(backups)-1]) {
 		return true
 	}
 	return o.data.emptied || view.GetBackupTest().GetFailed() != nil || slices.ContainsFunc(backups, isEmpty)
+}
+
+// endsWithSupersededCopy checks one volume, because the backups of a capture are stored one after another.
+func (o *operator) endsWithSupersededCopy(volume string) bool {
+	backups := o.cluster.Repositories.Backups("/" + volume)
+	return len(backups) > 0 && mark.Find(backups[len(backups)-1], mark.Superseded) != nil
 }
 
 func (o *operator) checkRehearsedData(h *host) (err error) {

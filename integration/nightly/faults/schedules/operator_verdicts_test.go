@@ -17,7 +17,7 @@ var olderBackupAction = action{
 	func(o *operator) bool { return canRehearse(o) && !isEmptied(o) && !o.data.emptied }, (*operator).restoreAfterFailedTest,
 }
 
-var offeredRestore = regexp.MustCompile(`backup restore data \w{8}\b`)
+var offeredRestore = regexp.MustCompile(`backup restore (data|wal) \w{8}\b`)
 
 // restoreAfterFailedTest restores, on a spare host, a state that has neither verdict.
 func (o *operator) restoreAfterFailedTest() {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/internal/volume/anonymous"
-	"github.com/muster/muster/internal/volume/anonymousname"
 	"github.com/muster/muster/internal/volume/policy"
 	"github.com/muster/muster/internal/volume/restrict"
 	"github.com/muster/muster/manager/internal/claims"
@@ -111,9 +110,9 @@ func (s *Scope) checkHashes(pattern, template string) error {
 	if !strings.HasSuffix(pattern, "*") {
 		return nil
 	}
-	return checkEach(anonymousname.HashesIn(template), func(hash string) error {
+	return checkEach(anonymous.HashesIn(template), func(hash string) error {
 		isKnown := func(name string) bool {
-			return anonymousname.HasHash(name, hash) && !restriction.IsReserved(s.st, name)
+			return anonymous.HasHash(name, hash) && !restriction.IsReserved(s.st, name)
 		}
 		if slices.ContainsFunc(existingVolumes(s.st, pattern), isKnown) {
 			return nil
@@ -159,7 +158,7 @@ func (s *Scope) checkVolumeUpdate(old, next *clusterpb.Volume) error {
 		maps.DeleteFunc(settings, func(key, _ string) bool { return strings.HasPrefix(key, policy.StandbyLabel) })
 		return settings
 	}
-	isAdopted := anonymousname.Is(old.GetId()) && old.GetVersion() == 0
+	isAdopted := anonymous.IsName(old.GetId()) && old.GetVersion() == 0
 	if next.GetRemoved() || !isAdopted && maps.Equal(backupSettings(old), backupSettings(next)) {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/containerd/errdefs"
 
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/internal/volume/anonymousname"
+	"github.com/muster/muster/internal/volume/anonymous"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
 	"github.com/muster/muster/proto/spec"
@@ -24,7 +24,7 @@ func (s *Store) Expand(t *clusterpb.Task, node template.Node) (*clusterpb.Task, 
 	declared := pod.Main(t.GetSpec()).GetMounts()
 	for i, m := range pod.Main(expanded.GetSpec()).GetMounts() {
 		name, written := m.GetVolume().GetVolume().GetName(), declared[i].GetVolume().GetVolume().GetName()
-		isComputed := name != written && anonymousname.Is(name) && !anonymousname.SpellsOut(written, name)
+		isComputed := name != written && anonymous.IsName(name) && !anonymous.SpellsOut(written, name)
 		if isComputed && !s.hasOrdinary(name) {
 			return nil, errdefs.ErrInvalidArgument.WithMessage(fmt.Sprintf(
 				"mount at %s: its template computes %s, which is the name of an anonymous volume: write the last part as plain text",

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/muster/muster/cli/command"
-	"github.com/muster/muster/internal/volume/anonymousname"
+	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/internal/volume/project"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/stack"
@@ -25,7 +25,7 @@ func (t *transfer) targetOf(source sourceVolume) string {
 		}
 	}
 	name := strings.TrimPrefix(source.name, t.from+"_")
-	if anonymousname.Is(name) { // that form is reserved for the volumes that nodes create
+	if anonymous.IsName(name) { // that form is reserved for the volumes that nodes create
 		name = strings.ReplaceAll(name, ".", "_")
 	}
 	return t.into + "_" + name

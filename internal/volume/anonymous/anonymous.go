@@ -3,12 +3,9 @@
 package anonymous
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/muster/muster/internal/volume/anonymousname"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	controlpb "github.com/muster/muster/proto/control/v1"
 	"github.com/muster/muster/proto/pod"
@@ -64,24 +61,6 @@ func In(t *clusterpb.TaskSpec, images []*clusterpb.ResolvedImage) bool {
 	return slices.ContainsFunc(t.GetContainers(), func(c *clusterpb.ContainerSpec) bool {
 		return slices.ContainsFunc(Mounts(c, images), Is)
 	})
-}
-
-// Name returns the name that the anonymous volume of a single-container task gets once it was written to.
-func Name(t *clusterpb.Task, target string) string {
-	hash := sha256.Sum256([]byte(t.GetId() + target))
-	return fmt.Sprintf("%s.%x", pod.ShortName(t), hash[:anonymousname.HashBytes])
-}
-
-// Names returns the result of [Name] for each known anonymous volume of a task's containers.
-func Names(t *clusterpb.Task) (names []string) {
-	for i, c := range t.GetSpec().GetContainers() {
-		for _, m := range Mounts(c, t.GetImages()) {
-			if Is(m) {
-				names = append(names, Name(pod.Narrow(t, i), spec.MountPath(m)))
-			}
-		}
-	}
-	return names
 }
 
 // Of returns the origin of a volume, or nil unless it is anonymous.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/volume/anonymousname"
+	"github.com/muster/muster/internal/volume/anonymous"
 	"github.com/muster/muster/manager/control"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -103,7 +103,7 @@ func keysOfTask(st *state.State, t *clusterpb.Task) []string {
 func keysOfNode(st *state.State, n *clusterpb.Node) (names []string) {
 	for _, v := range n.GetVolumes() {
 		name := v.GetSpec().GetName()
-		if _, recorded := state.VolumeRestriction(st, name); anonymousname.Is(name) && !recorded {
+		if _, recorded := state.VolumeRestriction(st, name); anonymous.IsName(name) && !recorded {
 			names = append(names, name)
 		}
 	}

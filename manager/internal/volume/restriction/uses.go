@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/muster/muster/internal/volume/anonymous"
-	"github.com/muster/muster/internal/volume/anonymousname"
 	"github.com/muster/muster/manager/internal/claims"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -33,9 +32,9 @@ func (u use) isStricterThan(other use) bool {
 // known writers, because a template matches many names that it never produces. For an anonymous volume, it must also
 // spell out the hash, because a deployer may have taken the writer's name before the volume was reported.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
-	isAnonymous := anonymousname.Is(name)
+	isAnonymous := anonymous.IsName(name)
 	spellsOutHash := func(m *clusterpb.Mount) bool {
-		return anonymousname.SpellsOut(m.GetVolume().GetVolume().GetName(), name)
+		return anonymous.SpellsOut(m.GetVolume().GetVolume().GetName(), name)
 	}
 	for svc := range st.Services() {
 		s := svc.GetSpec()
@@ -90,7 +89,7 @@ func writtenVolumes(st *state.State, t *clusterpb.Task) []string {
 // originalWriters infers the writer of an anonymous volume that has no record. It also covers a volume that has lost its
 // origin, and a reserved name.
 func originalWriters(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
-	service, isGenerated := anonymousname.Service(name)
+	service, isGenerated := anonymous.ServiceOf(name)
 	if !isGenerated {
 		return nil
 	}
@@ -103,7 +102,9 @@ func originalWriters(st *state.State, name string) (writers []*clusterpb.Restric
 		return normalize([]*clusterpb.RestrictedWriter{writerOfTask(st, t)})
 	}
 	if reported == nil {
-		writers = tasksNamedIn(st, name)
+		for _, t := range tasksNamedIn(st, name) {
+			writers = append(writers, writerOfTask(st, t))
+		}
 	}
 	isCovered := false
 	if svc, exists := st.ServiceByName(service); exists {
@@ -120,20 +121,20 @@ func originalWriters(st *state.State, name string) (writers []*clusterpb.Restric
 	return normalize(writers)
 }
 
-// tasksNamedIn returns the writers of the tasks whose anonymous volumes can have a name.
-func tasksNamedIn(st *state.State, name string) (writers []*clusterpb.RestrictedWriter) {
+// tasksNamedIn returns the tasks whose anonymous volumes can have a name.
+func tasksNamedIn(st *state.State, name string) (tasks []*clusterpb.Task) {
 	for t := range st.Tasks() {
 		if strings.HasPrefix(name, pod.ShortName(t)+".") {
-			writers = append(writers, writerOfTask(st, t))
+			tasks = append(tasks, t)
 		}
 	}
-	return writers
+	return tasks
 }
 
 // IsReserved reports whether a name has the form of an anonymous volume's, and the cluster has no trace of its task or its
 // data. A node may still have such a volume, or create it later.
 func IsReserved(st *state.State, name string) bool {
-	if _, recorded := state.VolumeRestriction(st, name); recorded || !anonymousname.Is(name) {
+	if _, recorded := state.VolumeRestriction(st, name); recorded || !anonymous.IsName(name) {
 		return false
 	}
 	_, hasBackups := state.BackupSet(st, name)
@@ -144,12 +145,7 @@ func IsReserved(st *state.State, name string) bool {
 // hasTask reports whether a name is that of a known anonymous volume of an existing task. A task in the same slot is not
 // enough, because it may have succeeded a restricted one.
 func hasTask(st *state.State, name string) bool {
-	for t := range st.Tasks() {
-		if strings.HasPrefix(name, pod.ShortName(t)+".") && slices.Contains(anonymous.Names(t), name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(tasksNamedIn(st, name), func(t *clusterpb.Task) bool { return slices.Contains(anonymous.Names(t), name) })
 }
 
 // reportedAnonymous returns a node's report of an anonymous volume, or nil.

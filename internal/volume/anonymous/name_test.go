@@ -1,4 +1,4 @@
-package anonymousname
+package anonymous
 
 import (
 	"strings"
@@ -7,7 +7,7 @@ import (
 	"github.com/muster/muster/proto/id"
 )
 
-func TestService(t *testing.T) {
+func TestServiceOf(t *testing.T) {
 	for name, want := range map[string]string{
 		"db.1.5c1e0a97f3":                "db",
 		"shop.db.12.5c1e0a97f3":          "shop.db",
@@ -19,8 +19,8 @@ func TestService(t *testing.T) {
 		"1.5c1e0a97f3":                   "",
 		"5c1e0a97f3":                     "",
 	} {
-		if got, ok := Service(name); got != want || ok != (want != "") {
-			t.Errorf("Service(%q) = %q, %t, want %q", name, got, ok, want)
+		if got, ok := ServiceOf(name); got != want || ok != (want != "") {
+			t.Errorf("ServiceOf(%q) = %q, %t, want %q", name, got, ok, want)
 		}
 	}
 }

@@ -129,7 +129,6 @@ type round struct {
 	usedPorts []uint32
 	// beforeDeploy are the responses on the service's own routes from before the first rollout of its deploy.
 	beforeDeploy []response
-	loss         nodeLoss
 }
 
 // size returns the number of responses.
@@ -165,10 +164,10 @@ func (c *checker) watch(ctx context.Context, serviceID string, changed wait.Sign
 			r.own, r.others = p.responses(now), neighbors.responses(d)
 			r.beforeDeploy = c.sharedPollerOf(serviceID).beforeDeploy(measured, now)
 			if needsVerdict(st, svc, now) {
-				r.loss = losses.observe(d, c.Contact)
+				d.loss = losses.observe(d, c.Contact)
 			}
 			var status *clusterpb.UpdateStatus
-			status, isUnconfirmed = nextStatus(st, svc, r, now)
+			status, isUnconfirmed = d.nextStatus(r)
 			losses.setFailing(isUnconfirmed, now)
 			c.record(ctx, svc, status)
 		}
@@ -190,7 +189,8 @@ func pause(ctx context.Context, d time.Duration, changed wait.Signal) {
 
 // nextStatus returns the rollout's status with the results of a round. isUnconfirmed is set if it omits a failure that may be
 // the first sign of a lost node.
-func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time) (status *clusterpb.UpdateStatus, isUnconfirmed bool) {
+func (d deploy) nextStatus(r round) (status *clusterpb.UpdateStatus, isUnconfirmed bool) {
+	st, svc, now := d.st, d.svc, d.now
 	status = proto.CloneOf(svc.GetUpdate())
 	status.UsedPorts = listening.Union(status.GetUsedPorts(), r.usedPorts)
 	if !needsVerdict(st, svc, now) {
@@ -199,12 +199,10 @@ func nextStatus(st *state.State, svc *clusterpb.Service, r round, now time.Time)
 	if status.GetState() == clusterpb.UpdateStatus_STATE_ROLLBACK_STARTED {
 		noteFailingVersions(status, svc.GetSpecVersion(), r.own)
 	}
-	d := deployOf(st, svc, now)
-	d.loss = r.loss
 	if t, hasEvidence := d.chooseTrial(trialOf(st, svc, r.own, now), r); hasEvidence {
 		v := d.nextVerdict(t)
 		// While old tasks serve, the proxy sends them the requests that cannot reach a lost node.
-		isUnconfirmed = isFailed(v) && !t.overlapping && !r.loss.isConfirmed
+		isUnconfirmed = isFailed(v) && !t.overlapping && !d.loss.isConfirmed
 		if v != nil && !isUnconfirmed {
 			status.Traffic = v
 		}

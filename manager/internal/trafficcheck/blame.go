@@ -125,7 +125,7 @@ func (d deploy) verdict(t trial) *clusterpb.TrafficVerdict {
 	if last.isRecent(t.now) || t.now.Add(-t.elapsed).Before(warmAt) || d.awaitsStatelessSuspect() {
 		v = t.waitingUntil(v, t.now.Add(firstRetry))
 		v.WarmUpEndsAt = timestamppb.New(later(warmAt, v.GetRetryAt().AsTime()))
-		v.OtherSuspects = d.loss.unserved
+		v.Unserved = d.loss.unserved
 	} else if t.route != "" {
 		v.OtherSuspects = d.otherSuspects()
 	} else {

@@ -85,7 +85,8 @@ func (t trial) concludeRetry(v *clusterpb.TrafficVerdict) *clusterpb.TrafficVerd
 		return t.stored
 	}
 	failed := proto.CloneOf(t.stored)
-	failed.Result, failed.WarmUpEndsAt = clusterpb.TrafficVerdict_RESULT_FAILED, nil
+	failed.Result = clusterpb.TrafficVerdict_RESULT_FAILED
+	failed.WarmUpEndsAt, failed.Unserved = nil, nil
 	return failed
 }
 

@@ -64,7 +64,7 @@ func (p *planner) awaitsWarmUp() bool {
 		return false
 	}
 	p.wake(end)
-	if unserved := p.status.GetTraffic().GetOtherSuspects(); len(unserved) > 0 {
+	if unserved := p.status.GetTraffic().GetUnserved(); len(unserved) > 0 {
 		p.status.Blocked = guard.WithOverride(p.svc,
 			"requests have failed, but the cause may be the lost node of "+strings.Join(unserved, " or ")+", so the rollout waits")
 		return true

@@ -4718,9 +4718,12 @@ type TrafficVerdict struct {
 	// route is set if the counts are those of a route to another service of the stack, and is that route's name. The counts
 	// then compare the time since the first new task began to serve with the time before.
 	Route string `protobuf:"bytes,20,opt,name=route,proto3" json:"route,omitempty"`
-	// other_suspects names the services that may have caused the errors too. With FAILED, these have changed at the same
-	// time. With WARMING_UP and RETRYING, they have lost a node, and may include the service itself.
+	// other_suspects is set with route and FAILED. It names the other services that changed at the same time, and may
+	// have caused the errors too.
 	OtherSuspects []string `protobuf:"bytes,21,rep,name=other_suspects,json=otherSuspects,proto3" json:"other_suspects,omitempty"`
+	// unserved is set with WARMING_UP and RETRYING. It names the services that have had no serving task since they lost a
+	// node, and may include the service itself.
+	Unserved []string `protobuf:"bytes,22,rep,name=unserved,proto3" json:"unserved,omitempty"`
 	// rejected and previous_rejected are the compared responses with a 4xx status that do not count as errors.
 	Rejected         uint32 `protobuf:"varint,6,opt,name=rejected,proto3" json:"rejected,omitempty"`
 	PreviousRejected uint32 `protobuf:"varint,7,opt,name=previous_rejected,json=previousRejected,proto3" json:"previous_rejected,omitempty"`
@@ -4809,6 +4812,13 @@ func (x *TrafficVerdict) GetRoute() string {
 func (x *TrafficVerdict) GetOtherSuspects() []string {
 	if x != nil {
 		return x.OtherSuspects
+	}
+	return nil
+}
+
+func (x *TrafficVerdict) GetUnserved() []string {
+	if x != nil {
+		return x.Unserved
 	}
 	return nil
 }
@@ -5655,7 +5665,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x16STATE_ROLLBACK_STARTED\x10\x04\x12\x19\n" +
 	"\x15STATE_ROLLBACK_PAUSED\x10\x05\x12\x1c\n" +
 	"\x18STATE_ROLLBACK_COMPLETED\x10\x06\x12\x10\n" +
-	"\fSTATE_CANARY\x10\a\"\xd8\x05\n" +
+	"\fSTATE_CANARY\x10\a\"\xfa\x05\n" +
 	"\x0eTrafficVerdict\x129\n" +
 	"\x06result\x18\x01 \x01(\x0e2!.cluster.v1.TrafficVerdict.ResultR\x06result\x12\x1a\n" +
 	"\brequests\x18\x02 \x01(\rR\brequests\x12\x16\n" +
@@ -5664,6 +5674,7 @@ const file_cluster_v1_service_proto_rawDesc = "" +
 	"\x0fprevious_errors\x18\x05 \x01(\rR\x0epreviousErrors\x12\x1a\n" +
 	"\x05route\x18\x14 \x01(\tB\x04\xe0\xf9\x18\aR\x05route\x12+\n" +
 	"\x0eother_suspects\x18\x15 \x03(\tB\x04\xe0\xf9\x18\aR\rotherSuspects\x12 \n" +
+	"\bunserved\x18\x16 \x03(\tB\x04\xe0\xf9\x18\aR\bunserved\x12 \n" +
 	"\brejected\x18\x06 \x01(\rB\x04\xe0\xf9\x18\x06R\brejected\x121\n" +
 	"\x11previous_rejected\x18\a \x01(\rB\x04\xe0\xf9\x18\x06R\x10previousRejected\x12;\n" +
 	"\bretry_at\x18\b \x01(\v2\x1a.google.protobuf.TimestampB\x04\xe0\xf9\x18\x06R\aretryAt\x12E\n" +

@@ -118,7 +118,7 @@ nightly/long: test-programs
 
 # The race detector does not depend on parallel execution. With several threads, it crashes when two timers of a fake
 # clock fire at once: https://go.dev/issue/78156.
-WITH_RACE = env CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} MUSTER_SCHEDULES= \
+WITH_RACE = env $(QUICK_RACE_ENV) CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 MUSTER_TEST_SEED=$${MUSTER_TEST_SEED:-$$RANDOM} MUSTER_SCHEDULES= \
 	$(call package_test,-race $(QUICK_RACE) -count=1 -cpu 1 -shuffle=on)
 
 nightly/race: test-programs

@@ -19,3 +19,6 @@ QUICK_TEST := -ldflags '-s -w' $(QUICK_TOOLS) -p $$(($$(nproc) + 1))
 # to compile than to run, so most code is compiled without inlining.
 QUICK_RACE := -gcflags='all=-dwarf=false -d=checkptr=0' -gcflags='github.com/...=-dwarf=false -d=checkptr=0 -l' \
 	-gcflags='github.com/muster/muster/...=-dwarf=false -l' -gcflags='crypto/internal/...=-dwarf=false -race=false'
+# A package without instrumentation would call allocators that do not notify the detector, which then reports a race with
+# the memory's previous owner.
+QUICK_RACE_ENV := GOEXPERIMENT=nosizespecializedmalloc

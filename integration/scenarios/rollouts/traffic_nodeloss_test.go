@@ -107,6 +107,12 @@ func TestLostNodeRollsNoHealthyVersionBack(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			s.Restart(s.Nodes["w1"])
 		},
+		"a graceful reboot": func(s splitStack) {
+			if err := s.Nodes["w1"].ShutDown(time.Minute); err != nil {
+				s.T().Error(err)
+			}
+			s.Restart(s.Nodes["w1"])
+		},
 		"the visitors leave": func(s splitStack) {
 			s.Isolate(s.Nodes["w1"])
 			time.Sleep(30 * time.Second)
@@ -117,6 +123,9 @@ func TestLostNodeRollsNoHealthyVersionBack(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withLayerOnWorker(t, "db", func(s splitStack) {
+				s.Script("db:1", executortest.Behaviour{StopDelay: 9 * time.Second})
+				s.run(0, "", "service restart shop_db")
+				time.Sleep(time.Minute) // the baseline has no errors
 				s.startDeploy(layers{front: part{image: "front:2", monitor: 3 * time.Minute}}, time.Minute)
 				fault(s)
 				time.Sleep(4 * time.Minute)

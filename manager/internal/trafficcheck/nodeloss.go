@@ -78,7 +78,7 @@ type hosts struct {
 	// heardAt is a time after which each node with a serving task has sent a message. A daemon that has announced its stop
 	// is exempt, because its tasks keep serving.
 	heardAt time.Time
-	// downAt is when a node was last marked down, and resumedAt when a silence last ended. Both are during the rollout.
+	// downAt is when a node was last lost, and resumedAt when a silence last ended. Both are during the rollout.
 	downAt, resumedAt time.Time
 	// isUnserved is set if the service should have a serving task, and has none.
 	isUnserved bool
@@ -90,8 +90,8 @@ func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact) hosts {
 	for _, t := range tasks {
 		n, _ := d.st.Node(t.GetNodeId())
 		last, resumed := contact(t.GetNodeId())
-		if since := n.GetStatus().GetSince().AsTime(); lifecycle.Down(n) && hasRunDuring(t, period{start, since}) {
-			h.downAt = later(h.downAt, since)
+		if lostAt := d.lostAt(n); hasRunDuring(t, period{start, lostAt}) {
+			h.downAt = later(h.downAt, lostAt)
 		}
 		if hasRunDuring(t, period{start, resumed}) {
 			h.resumedAt = later(h.resumedAt, resumed)
@@ -105,6 +105,18 @@ func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact) hosts {
 		}
 	}
 	return h
+}
+
+// lostAt returns when a node was marked down, or the zero time. A host that shuts down stops its tasks earlier, so it is
+// lost now.
+func (d deploy) lostAt(n *clusterpb.Node) time.Time {
+	switch {
+	case lifecycle.Down(n):
+		return n.GetStatus().GetSince().AsTime()
+	case n.GetDescription().GetStopping():
+		return d.now
+	}
+	return time.Time{}
 }
 
 // hasRunDuring reports whether a task may have served at any time in a period.

@@ -240,7 +240,7 @@ func (p *Program) Check(ctx context.Context, r *nodepb.Repository, percent uint3
 			return nil
 		})})
 		if errdefs.IsDataLoss(err) {
-			return repo.narrowDamage(ctx, args, err, result)
+			return repo.narrowDamage(ctx, percent > 0, err, result)
 		}
 		if errors.Is(err, errWrongPassword) { // the password is derived, so it cannot be mistyped
 			return fmt.Errorf("it is damaged: its key file does not match the password: %w", errdefs.ErrDataLoss)

@@ -82,9 +82,9 @@ func (r *repository) backUp(ctx context.Context, c command, b *nodepb.Repository
 }
 
 // narrowDamage returns an [UnreadableError] if unreadable snapshots are the only damage that a check has found, and
-// otherwise the check's error. restic does not count those snapshots, but reports at least one error. The check with the
-// given arguments is therefore repeated for the other snapshots.
-func (r *repository) narrowDamage(ctx context.Context, args []string, damage error, result checkSummary) error {
+// otherwise the check's error. restic does not count those snapshots, but reports at least one error. The check is
+// therefore repeated for the other snapshots. It reads all of their data or none, because another sample could miss the error.
+func (r *repository) narrowDamage(ctx context.Context, readsData bool, damage error, result checkSummary) error {
 	if hasOtherDamage := result.Errors != 1 || len(result.BrokenPacks) > 0; hasOtherDamage {
 		return damage
 	}
@@ -92,6 +92,10 @@ func (r *repository) narrowDamage(ctx context.Context, args []string, damage err
 	readable, unreadable := splitIDs(all)
 	if err != nil || len(unreadable) == 0 {
 		return damage
+	}
+	args := []string{"check"}
+	if readsData {
+		args = append(args, "--read-data")
 	}
 	if err := r.runLocking(ctx, command{args: slices.Concat(args, readable)}); err != nil {
 		return damage

@@ -197,12 +197,49 @@ func TestDeployerCopiesAStackWithAnAnonymousVolume(t *testing.T) {
 	})
 }
 
-func TestTemplateKeepsAnOrdinaryVolumeWithAReservedName(t *testing.T) {
+func TestTemplateKeepsAVolumeFromBeforeTheUpgrade(t *testing.T) {
 	withUnreportedScene(t, func(s unreportedScene) {
-		s.admin("volume create shop_data.1.2027010812", createOnWorker("first", "--mount src=shop_data.1.2027010812,dst=/x nginx"))
+		const name = "shop_data.1.2027010812"
+		s.admin("volume create "+name, createOnWorker("first", "--mount src="+name+",dst=/x nginx"))
 		s.Eventually("the first task", func() bool { return len(s.Serving("shop_first")) == 1 })
-		s.admin("service rm shop_first",
-			createOnWorker("dated", "--label release=2027010812 --mount src=shop_data.{{.Task.Slot}}.{{.Service.Labels.release}},dst=/x nginx"))
+		s.admin("service rm shop_first")
+		s.StopGracefully(s.worker)
+		s.must(os.RemoveAll(filepath.Join(cluster.VolumeDir(s.worker, name), "../../.earlier-names"))) // as in an earlier release
+		s.Restart(s.worker)
+		s.admin(createOnWorker("dated", "--label release=2027010812 --mount src=shop_data.{{.Task.Slot}}.{{.Service.Labels.release}},dst=/x nginx"))
 		s.Eventually("the task with the template", func() bool { return len(s.Serving("shop_dated")) == 1 })
+	})
+}
+
+func TestTemplateCannotReachAVolumeThatAnAdminHasAdopted(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.start("agent", "--cap-add SYS_ADMIN")
+		name := s.cutOff("agent")["agent"]
+		s.remove("agent")
+		last := len(name) - 1
+		template := name[:last] + "{{if(.Node.Hostname)}}" + name[last:] + "{{end}}"
+		s.dev.may("muster " + createOnWorker("r", "--mount src="+template+",dst=/x,volume-label="+shopLabel+" nginx"))
+		s.reconnect()
+		s.admin(createOnWorker("viewer", "--mount src="+name+",dst=/x,readonly nginx"))
+		s.Eventually("the admin's task", func() bool { return len(s.Serving("shop_viewer")) == 1 })
+		s.StopGracefully(s.worker)
+		s.Restart(s.worker)
+		time.Sleep(10 * time.Minute) // the rejected task is replaced
+		if len(s.Serving("shop_r")) > 0 {
+			t.Error("the deployer's task runs with the volume")
+		}
+	})
+}
+
+func TestHashInAnotherMountDoesNotOpenAVolume(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.start("agent", "--cap-add SYS_ADMIN")
+		name := s.cutOff("agent")["agent"]
+		s.remove("agent")
+		decoy := strings.Replace(name, "shop_agent.1.", "shop_x.a.", 1)
+		s.dev.may("muster " + createOnWorker("agent", "--mount src="+decoy+",dst=/x,volume-label="+shopLabel+
+			" --mount src=shop_agent.{{.Task.Slot}}.x,dst=/y,volume-label="+shopLabel+" nginx"))
+		s.reconnect()
+		s.expectRestricted(name)
 	})
 }

@@ -32,16 +32,14 @@ func (u use) isStricterThan(other use) bool {
 // known writers, because a template matches many names that it never produces. For an anonymous volume, it must also
 // spell out the hash, because a deployer may have taken the writer's name before the volume was reported.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
-	isAnonymous := anonymous.IsName(name)
-	spellsOutHash := func(m *clusterpb.Mount) bool {
-		return anonymous.SpellsOut(m.GetVolume().GetVolume().GetName(), name)
-	}
 	for svc := range st.Services() {
 		s := svc.GetSpec()
 		isKnown := slices.ContainsFunc(known, func(w *clusterpb.RestrictedWriter) bool { return w.GetService() == s.GetName() })
-		templatesCount := isKnown && (!isAnonymous || slices.ContainsFunc(pod.Mounts(s.GetTask()), spellsOutHash))
-		matches := func(pattern string) bool { return pattern == name || templatesCount && claims.Overlap(pattern, name) }
-		if slices.ContainsFunc(declaredVolumes(s), matches) {
+		matches := func(template string) bool {
+			pattern := claims.Pattern(s.GetName(), template)
+			return pattern == name || isKnown && claims.Overlap(pattern, name) && mayYield(template, name)
+		}
+		if slices.ContainsFunc(writableTemplates(s), matches) {
 			uses = append(uses, use{writer: writerOfSpec(st, s), isDeclared: true})
 		}
 	}
@@ -59,16 +57,28 @@ func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (
 	return uses
 }
 
+func mayYield(template, name string) bool {
+	return !anonymous.IsName(name) || anonymous.SpellsOut(template, name)
+}
+
 func isUnfinished(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }
 
 // declaredVolumes returns the names and patterns of the volumes that a spec mounts writable.
 func declaredVolumes(s *clusterpb.ServiceSpec) (patterns []string) {
-	for _, m := range pod.Mounts(s.GetTask()) {
-		if name := m.GetVolume().GetVolume().GetName(); name != "" && !m.GetReadOnly() {
-			patterns = append(patterns, claims.Pattern(s.GetName(), name))
-		}
+	for _, template := range writableTemplates(s) {
+		patterns = append(patterns, claims.Pattern(s.GetName(), template))
 	}
 	return patterns
+}
+
+// writableTemplates returns the names of those volumes as they were written.
+func writableTemplates(s *clusterpb.ServiceSpec) (templates []string) {
+	for _, m := range pod.Mounts(s.GetTask()) {
+		if name := m.GetVolume().GetVolume().GetName(); name != "" && !m.GetReadOnly() {
+			templates = append(templates, name)
+		}
+	}
+	return templates
 }
 
 // writtenVolumes returns the volumes that an assigned task can write to, including its named anonymous volumes.

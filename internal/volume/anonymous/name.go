@@ -13,12 +13,14 @@ import (
 	"github.com/muster/muster/proto/spec"
 )
 
-// hashBytes is the length of the hash in a name, SERVICE.SLOT.HASH.
-const hashBytes = 5
+// The length and the form of the hash in a name, SERVICE.SLOT.HASH.
+const (
+	hashBytes   = 5
+	hashPattern = `[0-9a-f]{10}`
+)
 
 var (
-	hashPattern = fmt.Sprintf(`[0-9a-f]{%d}`, 2*hashBytes)
-	wholeHash   = lazyregexp.New(`^` + hashPattern + `$`)
+	wholeHash = lazyregexp.New(`^` + hashPattern + `$`)
 	// plainHash matches a hash that ends a template or precedes an action. It follows a slot between two dots, or an action.
 	plainHash = lazyregexp.New(`(?:\.(?:\w+|\{\{[^{}]*\}\})\.|\}\})(` + hashPattern + `)(?:\{\{|$)`)
 )

@@ -46,9 +46,9 @@ func (w *lossWatch) observe(d deploy, contact Contact) (loss nodeLoss) {
 	var recoveredAt time.Time
 	for _, svc := range append(filter(d.neighbors, d.isServer), d.svc) {
 		h := d.hostsOf(svc, contact)
-		lostUntil := later(w.lostUntil[svc.GetId()], h.downAt)
+		lostUntil := later(w.lostUntil[svc.GetId()], h.lostAt)
 		// After a reboot, the old task seems to serve until its node reports it.
-		isRecovering := !h.downAt.IsZero() || d.now.Sub(lostUntil) < guard.DefaultWarmUp
+		isRecovering := !h.lostAt.IsZero() || d.now.Sub(lostUntil) < guard.DefaultWarmUp
 		if isRecovering && h.isUnserved {
 			lostUntil = d.now
 			loss.unserved = append(loss.unserved, svc.GetSpec().GetName())
@@ -78,8 +78,8 @@ type hosts struct {
 	// heardAt is a time after which each node with a serving task has sent a message. A daemon that has announced its stop
 	// is exempt, because its tasks keep serving.
 	heardAt time.Time
-	// downAt is when a node was last lost, and resumedAt when a silence last ended. Both are during the rollout.
-	downAt, resumedAt time.Time
+	// lostAt is when a node was last lost, and resumedAt when a silence last ended. Both are during the rollout.
+	lostAt, resumedAt time.Time
 	// isUnserved is set if the service should have a serving task, and has none.
 	isUnserved bool
 }
@@ -91,7 +91,7 @@ func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact) hosts {
 		n, _ := d.st.Node(t.GetNodeId())
 		last, resumed := contact(t.GetNodeId())
 		if lostAt := d.lostAt(n); hasRunDuring(t, period{start, lostAt}) {
-			h.downAt = later(h.downAt, lostAt)
+			h.lostAt = later(h.lostAt, lostAt)
 		}
 		if hasRunDuring(t, period{start, resumed}) {
 			h.resumedAt = later(h.resumedAt, resumed)

@@ -93,7 +93,8 @@ rules:
 # --- make nightly ----------------------------------------------------------------------------------------------------
 
 # Each package of integration/nightly is a part. The other parts run the tests of the first two tiers in other ways.
-REPEATS := long race race-scenarios arm64 arm64-scenarios fuzz releases
+LARGE_AREAS := data rollouts
+REPEATS := long $(foreach way,race arm64,$(way) $(way)-scenarios $(LARGE_AREAS:%=$(way)-%)) fuzz releases
 ALL_PARTS := $(NIGHTLY:nightly/%=%) $(REPEATS)
 PARTS := $(ALL_PARTS)
 
@@ -108,9 +109,9 @@ nightly: ## Run all other tests, or some PARTS. Takes hours.
 nightly-parts:
 	@printf '%s\n' $(ALL_PARTS)
 
-# The packages that the race detector and the emulator repeat, each in two parts.
+# The packages that the race detector and the emulator repeat. The scenarios of each large area are another part.
 WITHOUT_CLUSTER := $(PRODUCT) ./tools/... ./integration/load
-ON_FAKE_CLOCK := ./integration/scenarios/... ./integration/scripts ./integration/cluster ./integration/$(SCHEDULES)
+ON_FAKE_CLOCK := $(call trees,integration/scenarios/,$(LARGE_AREAS)) ./integration/scripts ./integration/cluster ./integration/$(SCHEDULES)
 
 .PHONY: $(REPEATS:%=nightly/%)
 nightly/long: test-programs
@@ -128,6 +129,9 @@ nightly/race: test-programs
 nightly/race-scenarios: test-programs
 	$(WITH_RACE) $(ON_FAKE_CLOCK)
 
+$(LARGE_AREAS:%=nightly/race-%): nightly/race-%: test-programs
+	$(WITH_RACE) ./integration/scenarios/$*/...
+
 # Debian 12's qemu-user has no openat2. Debian 13's is static, so it runs on any host. Tests that start their own binary
 # again also need qemu-aarch64 to be registered with binfmt_misc.
 QEMU_USER := .cache/debian13-qemu
@@ -140,6 +144,9 @@ nightly/arm64: $(QEMU_USER) setup-arm64
 
 nightly/arm64-scenarios: $(QEMU_USER) setup-arm64
 	$(ON_ARM64) $(ON_FAKE_CLOCK)
+
+$(LARGE_AREAS:%=nightly/arm64-%): nightly/arm64-%: $(QEMU_USER) setup-arm64
+	$(ON_ARM64) ./integration/scenarios/$*/...
 
 FUZZTIME ?= 10s
 nightly/fuzz:

@@ -2,7 +2,7 @@
 
 # Compiler, linker, linters and race detector spend much of their time collecting garbage. Real nodes keep the default.
 $(BIN)/muster $(RUNTIME) $(BIN)/restic $(TOOLS)/nfpm $(TOOLS)/testcontainers $(TOOLS)/controller helpers clients: export GOGC ?= 400
-proto-check compat lint unit scenarios scenarios/% nightly/fuzz nightly/race nightly/race-scenarios nightly/arm64 nightly/arm64-scenarios nightly/faults/schedules: export GOGC ?= 400
+proto-check compat lint unit scenarios scenarios/% nightly/fuzz nightly/race nightly/race-% nightly/arm64 nightly/arm64-% nightly/faults/schedules: export GOGC ?= 400
 # With that setting alone, golangci-lint would use 14 GB.
 lint: export GOMEMLIMIT ?= 10GiB
 

@@ -10,6 +10,7 @@ import (
 	"github.com/muster/muster/internal/volume/anonymous"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/pod"
+	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/template"
 	"github.com/muster/muster/worker/volumes"
 )
@@ -31,7 +32,7 @@ func SetDiskReserve(n *Node, bytes int64) { n.volumeStore.Load().DiskReserve = b
 
 // mountVolumes acquires the volumes of a single-container task.
 func mountVolumes(ctx context.Context, s *volumes.Store, t *clusterpb.Task, hostname string) error {
-	t, err := s.Expand(t, template.Node{Hostname: hostname})
+	t, err := spec.Expand(t, template.Node{Hostname: hostname})
 	if err != nil {
 		return err
 	}

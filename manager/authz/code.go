@@ -41,7 +41,7 @@ func (s *Scope) checkCode(o access.Object, was, next *clusterpb.TaskSpec, files 
 			return checkEach(c.GetFiles(), func(f *clusterpb.FileReference) error { return s.mountedFile(f, files) })
 		}),
 		checkEach(claims.Volumes(o.Name, next), func(v *clusterpb.VolumeSpec) error { return s.checkMount(v, contains(claims.Volumes(o.Name, was), v)) }),
-		s.checkWiderMounts(o.Name, was, next),
+		s.checkWiderMounts(o, was, next),
 		s.checkAntiAffinities(o, was, next),
 	)
 }

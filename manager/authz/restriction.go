@@ -88,7 +88,7 @@ func (s *Scope) checkFutureVolumes(pattern string) error {
 
 // checkWiderMounts rejects a spec that reaches more of a restricted volume than the current one, which may be nil. An admin
 // who shares a directory or read access with a service does not share the rest.
-func (s *Scope) checkWiderMounts(service string, was, next *clusterpb.TaskSpec) error {
+func (s *Scope) checkWiderMounts(service access.Object, was, next *clusterpb.TaskSpec) error {
 	return checkEach(pod.Mounts(next), func(m *clusterpb.Mount) error {
 		name := m.GetVolume().GetVolume().GetName()
 		covers := func(old *clusterpb.Mount) bool {
@@ -99,18 +99,21 @@ func (s *Scope) checkWiderMounts(service string, was, next *clusterpb.TaskSpec) 
 		if name == "" || !followsLabels && slices.ContainsFunc(pod.Mounts(was), covers) {
 			return nil
 		}
-		pattern := claims.Pattern(service, name)
-		return cmp.Or(s.checkSharing(pattern), s.checkHashes(pattern, name))
+		pattern := claims.Pattern(service.Name, name)
+		return cmp.Or(s.checkSharing(pattern), s.checkHashes(service, pattern, name))
 	})
 }
 
-// checkHashes rejects a template that can yield a reserved name: one with a hash that no known anonymous volume has. Nodes
-// reject a hash that the template does not spell out.
-func (s *Scope) checkHashes(pattern, template string) error {
+// checkHashes rejects a template that can yield a reserved name: one with a hash that no known anonymous volume has.
+func (s *Scope) checkHashes(service access.Object, pattern, template string) error {
 	if !strings.HasSuffix(pattern, "*") {
 		return nil
 	}
-	return checkEach(anonymous.HashesIn(template), func(hash string) error {
+	hashes, isComplete := anonymous.HashesOf(template, service.Name, service.Labels)
+	if !isComplete {
+		return access.CheckAdmin(s.user, fmt.Sprintf("volume %s, whose template can compute the name of an anonymous volume,", text.Quote(template)))
+	}
+	return checkEach(hashes, func(hash string) error {
 		isKnown := func(name string) bool {
 			return anonymous.HasHash(name, hash) && !restriction.IsReserved(s.st, name)
 		}

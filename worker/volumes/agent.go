@@ -48,9 +48,6 @@ func NewAgent(s *Store, nodeID string, dial func(nodeID, addr string) (*grpc.Cli
 	a := &Agent{store: s, nodeID: nodeID, dial: dial, log: log, wake: wait.NewSignal(), transfers: make(map[string]*transfer)}
 	a.standbys = s.newKeeper(standby.Config{NodeID: nodeID, Dial: dial, Log: log})
 	s.keeper.Store(a.standbys)
-	if err := s.recordEarlierNames(); err != nil {
-		log.Warn("cannot record the volumes that templates may name", "err", err)
-	}
 	return a
 }
 

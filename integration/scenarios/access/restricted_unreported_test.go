@@ -12,7 +12,6 @@ import (
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/scenario"
 	"github.com/muster/muster/internal/volume/anonymous"
-	"github.com/muster/muster/proto/lifecycle"
 )
 
 // unreportedScene has a worker that cannot report its volumes while it is cut off.
@@ -117,13 +116,16 @@ func TestUnreportedVolumeStaysRestrictedAfterAnAdminHasUsedItsName(t *testing.T)
 	withUnreportedScene(t, func(s unreportedScene) {
 		s.start("defined", "--cap-add SYS_ADMIN")
 		s.start("mounted", "--cap-add SYS_ADMIN")
-		names := s.cutOff("defined", "mounted")
-		s.remove("defined", "mounted")
-		s.admin("volume create --label "+shopLabel+" "+names["defined"], createOnWorker("viewer", "--mount src="+names["mounted"]+",dst=/x nginx"))
+		s.start("read", "--cap-add SYS_ADMIN")
+		names := s.cutOff("defined", "mounted", "read")
+		s.remove("defined", "mounted", "read")
+		s.admin("volume create --label "+shopLabel+" "+names["defined"], createOnWorker("viewer", "--mount src="+names["mounted"]+",dst=/x nginx"),
+			createOnWorker("reader", "--mount src="+names["read"]+",dst=/x,readonly nginx"))
 		s.dev.mayNot("muster volume rm "+names["defined"], mountByCommand("r", names["defined"]))
 		s.reconnect()
 		s.expectRestricted(names["defined"])
 		s.expectRestricted(names["mounted"])
+		s.expectRestricted(names["read"])
 	})
 }
 
@@ -133,21 +135,32 @@ func TestTemplateCannotReachAnUnreportedVolume(t *testing.T) {
 		name := s.cutOff("agent")["agent"]
 		s.remove("agent")
 		s.dev.mayNot(mountByCommand("r", strings.Replace(name, ".1.", ".{{.Task.Slot}}.", 1)))
-		// The service has the writer's name, and only the node can compute the hash.
-		last := len(name) - 1
-		template := name[:last] + "{{if(.Node.Hostname)}}" + name[last:] + "{{end}}"
-		s.dev.may("muster " + createOnWorker("agent", "--mount src="+template+",dst=/x,volume-label="+shopLabel+" nginx"))
+		head, last := name[:len(name)-1], name[len(name)-1:]
+		for _, template := range []string{
+			head + "{{if(.Node.Hostname)}}" + last + "{{end}}",
+			head + "{{.Task.Slot}}",
+			head + "{{.Service.Labels.last}}",
+		} {
+			s.dev.mayNot("muster " + createOnWorker("agent", "--label last="+last+" --mount src="+template+",dst=/x,volume-label="+shopLabel+" nginx"))
+		}
+
+		s.T().Log("a later change of a label is judged too")
+		s.dev.may("muster " + createOnWorker("agent", "--label last=x --mount src="+head+"{{.Service.Labels.last}},dst=/x,volume-label="+shopLabel+" nginx"))
+		s.dev.mayNot("muster service update -d --label-add last=" + last + " shop_agent")
 		s.reconnect()
 		s.expectRestricted(name)
-		isRejected := false
-		for _, task := range s.Tasks("shop_agent") {
-			if task.GetStatus().GetState() == lifecycle.Running {
-				s.T().Error("the deployer's task runs with the volume")
-			}
-			isRejected = isRejected || strings.Contains(task.GetStatus().GetErr(), "anonymous volume")
-		}
-		if !isRejected {
-			s.T().Error("no task reports the cause")
+	})
+}
+
+func TestDeployerUsesOrdinaryTemplates(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		for i, template := range []string{
+			"data-{{.Task.Slot}}", "cache.{{.Node.Hostname}}", "db.{{.Task.Slot}}.{{.Node.Hostname}}", "db{{.Task.Slot}}{{.Task.Ordinal}}",
+			"db.{{.Task.Slot}}.{{.Service.Labels.release}}",
+		} {
+			service := fmt.Sprintf("v%d", i)
+			s.dev.may("muster " + createOnWorker(service, "--label release=17 --mount src=shop_"+service+template+",dst=/x,volume-label="+shopLabel+" nginx"))
+			s.Eventually("the task with "+template, func() bool { return len(s.Serving("shop_"+service)) == 1 })
 		}
 	})
 }
@@ -197,37 +210,17 @@ func TestDeployerCopiesAStackWithAnAnonymousVolume(t *testing.T) {
 	})
 }
 
-func TestTemplateKeepsAVolumeFromBeforeTheUpgrade(t *testing.T) {
+// An earlier release allowed such a template for everyone.
+func TestStoredTemplateYieldsAReservedNameOnAnyNode(t *testing.T) {
 	withUnreportedScene(t, func(s unreportedScene) {
-		const name = "shop_data.1.2027010812"
-		s.admin("volume create "+name, createOnWorker("first", "--mount src="+name+",dst=/x nginx"))
-		s.Eventually("the first task", func() bool { return len(s.Serving("shop_first")) == 1 })
-		s.admin("service rm shop_first")
-		s.StopGracefully(s.worker)
-		s.must(os.RemoveAll(filepath.Join(cluster.VolumeDir(s.worker, name), "../../.earlier-names"))) // as in an earlier release
-		s.Restart(s.worker)
-		s.admin(createOnWorker("dated", "--label release=2027010812 --mount src=shop_data.{{.Task.Slot}}.{{.Service.Labels.release}},dst=/x nginx"))
-		s.Eventually("the task with the template", func() bool { return len(s.Serving("shop_dated")) == 1 })
-	})
-}
-
-func TestTemplateCannotReachAVolumeThatAnAdminHasAdopted(t *testing.T) {
-	withUnreportedScene(t, func(s unreportedScene) {
-		s.start("agent", "--cap-add SYS_ADMIN")
-		name := s.cutOff("agent")["agent"]
-		s.remove("agent")
-		last := len(name) - 1
-		template := name[:last] + "{{if(.Node.Hostname)}}" + name[last:] + "{{end}}"
-		s.dev.may("muster " + createOnWorker("r", "--mount src="+template+",dst=/x,volume-label="+shopLabel+" nginx"))
-		s.reconnect()
-		s.admin(createOnWorker("viewer", "--mount src="+name+",dst=/x,readonly nginx"))
-		s.Eventually("the admin's task", func() bool { return len(s.Serving("shop_viewer")) == 1 })
-		s.StopGracefully(s.worker)
-		s.Restart(s.worker)
-		time.Sleep(10 * time.Minute) // the rejected task is replaced
-		if len(s.Serving("shop_r")) > 0 {
-			t.Error("the deployer's task runs with the volume")
-		}
+		s.admin(createOnWorker("dated", "--label release=2027010812 --mount src=shop_data.{{.Task.Slot}}.{{.Service.Labels.release}},dst=/x,volume-label="+shopLabel+" nginx"))
+		s.Eventually("the first task", func() bool { return len(s.Serving("shop_dated")) == 1 })
+		time.Sleep(time.Minute)
+		s.dev.may("muster service update -d --env-add A=1 --constraint-rm node.hostname==w1 --replicas 2 shop_dated")
+		s.Eventually("a task on each node", func() bool {
+			tasks := s.Serving("shop_dated")
+			return len(tasks) == 2 && tasks[0].GetNodeId() != tasks[1].GetNodeId()
+		})
 	})
 }
 

@@ -44,7 +44,7 @@ func (x *Executor) Prepare(ctx context.Context, r executor.Request, progress fun
 	ctx = x.inNamespace(ctx)
 	node := x.node
 	node.IP = r.NodeIP
-	t, err := x.cfg.Volumes.Expand(r.Task, node)
+	t, err := spec.Expand(r.Task, node)
 	if err != nil {
 		return err
 	}

@@ -30,14 +30,14 @@ func (u use) isStricterThan(other use) bool {
 
 // usesOf returns the specs and the unfinished tasks that can write to a volume. A spec with a template counts only for the
 // known writers, because a template matches many names that it never produces. For an anonymous volume, it must also
-// spell out the hash, because a deployer may have taken the writer's name before the volume was reported.
+// yield the hash, because a deployer may have taken the writer's name before the volume was reported.
 func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (uses []use) {
 	for svc := range st.Services() {
 		s := svc.GetSpec()
 		isKnown := slices.ContainsFunc(known, func(w *clusterpb.RestrictedWriter) bool { return w.GetService() == s.GetName() })
 		matches := func(template string) bool {
 			pattern := claims.Pattern(s.GetName(), template)
-			return pattern == name || isKnown && claims.Overlap(pattern, name) && mayYield(template, name)
+			return pattern == name || isKnown && claims.Overlap(pattern, name) && mayYield(s, template, name)
 		}
 		if slices.ContainsFunc(writableTemplates(s), matches) {
 			uses = append(uses, use{writer: writerOfSpec(st, s), isDeclared: true})
@@ -57,8 +57,12 @@ func usesOf(st *state.State, name string, known []*clusterpb.RestrictedWriter) (
 	return uses
 }
 
-func mayYield(template, name string) bool {
-	return !anonymous.IsName(name) || anonymous.SpellsOut(template, name)
+func mayYield(s *clusterpb.ServiceSpec, template, name string) bool {
+	if !anonymous.IsName(name) {
+		return true
+	}
+	hashes, _ := anonymous.HashesOf(template, s.GetName(), s.GetLabels())
+	return slices.ContainsFunc(hashes, func(hash string) bool { return anonymous.HasHash(name, hash) })
 }
 
 func isUnfinished(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }

@@ -83,10 +83,10 @@ func candidates(st *state.State) (names []string) {
 
 func keysOfService(st *state.State, svc *clusterpb.Service) []string {
 	names := slices.DeleteFunc(declaredVolumes(svc.GetSpec()), func(pattern string) bool { return strings.HasSuffix(pattern, "*") })
-	if len(names) == 0 || isRestricted(writerOfSpec(st, svc.GetSpec())) {
-		return names
+	if len(names) > 0 && !isRestricted(writerOfSpec(st, svc.GetSpec())) {
+		names = withWriters(st, names)
 	}
-	return withWriters(st, names)
+	return append(names, withWriters(st, adoptedVolumes(svc.GetSpec()))...)
 }
 
 func keysOfTask(st *state.State, t *clusterpb.Task) []string {
@@ -130,11 +130,23 @@ func plan(st *state.State, names ...string) (changes []*raftpb.Change) {
 	return changes
 }
 
-// isNeeded reports whether a volume's data exists or is about to be written.
+// isNeeded reports whether a volume's data exists or is about to be used.
 func isNeeded(st *state.State, name string) bool {
 	_, isDefined := st.Volume(name)
 	_, hasBackups := state.BackupSet(st, name)
-	return isDefined || hasBackups || len(state.VolumeHolders(st, name)) > 0 || len(usesOf(st, name, nil)) > 0
+	return isDefined || hasBackups || len(state.VolumeHolders(st, name)) > 0 || len(usesOf(st, name, nil)) > 0 || isAdopted(st, name)
+}
+
+func isAdopted(st *state.State, name string) bool {
+	if !anonymous.IsName(name) {
+		return false
+	}
+	for svc := range st.Services() {
+		if slices.Contains(adoptedVolumes(svc.GetSpec()), name) {
+			return true
+		}
+	}
+	return false
 }
 
 // sweep deletes the records that are no longer needed.

@@ -170,6 +170,16 @@ func TestNameIsReservedUntilItsVolumeIsReported(t *testing.T) {
 	h.expect(kept, false)
 }
 
+// A node deletes the origin of a volume that a task mounts by name, possibly before it has reported the volume.
+func TestReadOnlyMountDoesNotOpenAnUnreportedVolume(t *testing.T) {
+	mount := fmt.Sprintf(`mounts{target:"/d" read_only:true volume{volume{name:%q}}}`, kept)
+	h := newHistory(t, `raise_format{format:7}`, service("viewer", mount))
+	h.reconcile()
+	h.apply(report(kept, "used_at{NOW}"))
+	h.reconcile()
+	h.expect(kept, true)
+}
+
 // The deployer of an adopted volume must be able to recover it.
 func TestNameOfALostVolumeIsNotReserved(t *testing.T) {
 	h := newHistory(t, report(kept, "used_at{NOW}"), `observe_node{id:"n" volumes{}}`)

@@ -75,6 +75,16 @@ func declaredVolumes(s *clusterpb.ServiceSpec) (patterns []string) {
 	return patterns
 }
 
+// adoptedVolumes returns the anonymous volumes that a spec mounts by name. Even a read-only mount deletes their origin.
+func adoptedVolumes(s *clusterpb.ServiceSpec) (names []string) {
+	for _, v := range claims.Volumes(s.GetName(), s.GetTask()) {
+		if anonymous.IsName(v.GetName()) {
+			names = append(names, v.GetName())
+		}
+	}
+	return names
+}
+
 // writableTemplates returns the names of those volumes as they were written.
 func writableTemplates(s *clusterpb.ServiceSpec) (templates []string) {
 	for _, m := range pod.Mounts(s.GetTask()) {

@@ -11,23 +11,24 @@ import (
 	"github.com/muster/muster/proto/template"
 )
 
-// Unknown stands for a value of a task or a node, for the service's ID, and for a number or a boolean that a function
-// returns. The value may be empty.
+// Unknown is the placeholder for a value of a task or a node, for the service's ID, and for a number or a boolean that a
+// function returns. The value may be empty.
 const Unknown = "\x00"
 
-// maxBytes limits the memory for the results and the intermediate results of one template.
-const maxBytes = 16 << 20
+// maxBytes limits the size of all results and intermediate results of one template, and thereby the time.
+const maxBytes = 2 << 20
 
 // All returns every text that a template can expand to, and possibly more, because it evaluates no conditions.
 // isComplete is false if the template is invalid or has too many results.
 func All(text, service string, labels map[string]string) (outputs []string, isComplete bool) {
 	tree := parse.New("")
 	tree.Mode = parse.SkipFuncCheck
-	if _, err := tree.Parse(text, "", "", make(map[string]*parse.Tree)); err != nil {
+	trees := make(map[string]*parse.Tree)
+	if _, err := tree.Parse(text, "", "", trees); err != nil {
 		return nil, false
 	}
 	e := evaluator{service: service, labels: labels}
-	outputs = e.node(tree.Root)
+	outputs = e.node(trees[tree.Name].Root) // a definition with that name replaces an empty template
 	return outputs, !e.hasFailed
 }
 
@@ -167,8 +168,10 @@ func (e *evaluator) label(keys []string) (values []string) {
 
 func (e *evaluator) union(sets ...[]string) []string {
 	values := slices.Concat(sets...)
-	if !e.spend(len(values), 0) {
-		return nil
+	for _, v := range values {
+		if !e.spend(len(v)) {
+			return nil
+		}
 	}
 	return values
 }
@@ -177,7 +180,7 @@ func (e *evaluator) union(sets ...[]string) []string {
 func (e *evaluator) product(heads, tails []string) (outputs []string) {
 	for _, head := range heads {
 		for _, tail := range tails {
-			if !e.spend(1, len(head)+len(tail)) {
+			if !e.spend(len(head) + len(tail)) {
 				return nil
 			}
 			outputs = append(outputs, head+tail)
@@ -186,10 +189,10 @@ func (e *evaluator) product(heads, tails []string) (outputs []string) {
 	return outputs
 }
 
-// spend accounts for count strings with a total length, and reports whether the evaluation may continue.
-func (e *evaluator) spend(count, length int) bool {
+// spend accounts for a string, and reports whether the evaluation may continue.
+func (e *evaluator) spend(length int) bool {
 	const headerBytes = 16
-	e.usedBytes += count*headerBytes + length
+	e.usedBytes += headerBytes + length
 	e.hasFailed = e.hasFailed || e.usedBytes > maxBytes
 	return !e.hasFailed
 }

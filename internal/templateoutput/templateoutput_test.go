@@ -25,6 +25,7 @@ func all(text string) ([]string, bool) {
 
 func TestAll(t *testing.T) {
 	for text, want := range map[string]string{
+		`{{define ""}}data{{end}}`:                "data",
 		"data":                                    "data",
 		"{{.Service.Name}}-{{.Task.Slot}}":        "db-?",
 		"a {{- .Service.Labels.a -}} b":           "axb",
@@ -49,8 +50,9 @@ func TestAll(t *testing.T) {
 func TestAllIsIncomplete(t *testing.T) {
 	for _, text := range []string{
 		"{{", `{{printf "%s" "a"}}`, "{{range 3}}a{{end}}", "{{.}}", strings.Repeat("{{if .Task.IP}}a{{end}}", 64),
+		`{{index .Service.Labels (index .Service.Labels (join "" "long"` + strings.Repeat(` (or "" "")`, 8) + `))}}`,
 	} {
-		if _, isComplete := all(text); isComplete {
+		if _, isComplete := All(text, "db", map[string]string{"long": strings.Repeat("a", 128<<10)}); isComplete {
 			t.Errorf("All(%.40q) is complete", text)
 		}
 	}

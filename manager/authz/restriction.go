@@ -111,7 +111,8 @@ func (s *Scope) checkHashes(service access.Object, pattern, template string) err
 	}
 	hashes, isComplete := anonymous.HashesOf(template, service.Name, service.Labels)
 	if !isComplete {
-		return access.CheckAdmin(s.user, fmt.Sprintf("volume %s, whose template can compute the name of an anonymous volume,", text.Quote(template)))
+		return access.CheckAdmin(s.user, fmt.Sprintf("volume %s, whose template can compute the name of an anonymous volume or has too many alternatives,",
+			text.Quote(template)))
 	}
 	return checkEach(hashes, func(hash string) error {
 		isKnown := func(name string) bool {

@@ -27,9 +27,13 @@ func HashesOf(template, service string, labels map[string]string) (hashes []stri
 	return slices.Compact(hashes), isComplete
 }
 
-// mayAssembleHash reports whether a user can make a text with unknown values equal a given hash. That is impossible with
-// one value alone.
+// choosableLength is the most characters of one unknown value that a user can choose, as with a slot, a run or "len".
+const choosableLength = 7
+
+// mayAssembleHash reports whether a user can make a text with unknown values equal a given hash.
 func mayAssembleHash(s string) bool {
-	isAssembled := strings.Contains(s, templateoutput.Unknown) && s != templateoutput.Unknown
-	return isAssembled && consistsOf(s, hashDigits+templateoutput.Unknown)
+	unknowns := strings.Count(s, templateoutput.Unknown)
+	missing := hashLength - len(strings.ReplaceAll(s, templateoutput.Unknown, ""))
+	canFill := missing >= 0 && missing <= unknowns*choosableLength
+	return canFill && consistsOf(s, hashDigits+templateoutput.Unknown)
 }

@@ -86,7 +86,7 @@ func keysOfService(st *state.State, svc *clusterpb.Service) []string {
 	if len(names) > 0 && !isRestricted(writerOfSpec(st, svc.GetSpec())) {
 		names = withWriters(st, names)
 	}
-	return append(names, withWriters(st, adoptedVolumes(svc.GetSpec()))...)
+	return append(names, withWriters(st, adoptedVolumes(svc.GetSpec().GetName(), svc.GetSpec().GetTask()))...)
 }
 
 func keysOfTask(st *state.State, t *clusterpb.Task) []string {
@@ -135,18 +135,6 @@ func isNeeded(st *state.State, name string) bool {
 	_, isDefined := st.Volume(name)
 	_, hasBackups := state.BackupSet(st, name)
 	return isDefined || hasBackups || len(state.VolumeHolders(st, name)) > 0 || len(usesOf(st, name, nil)) > 0 || isAdopted(st, name)
-}
-
-func isAdopted(st *state.State, name string) bool {
-	if !anonymous.IsName(name) {
-		return false
-	}
-	for svc := range st.Services() {
-		if slices.Contains(adoptedVolumes(svc.GetSpec()), name) {
-			return true
-		}
-	}
-	return false
 }
 
 // sweep deletes the records that are no longer needed.

@@ -76,13 +76,31 @@ func declaredVolumes(s *clusterpb.ServiceSpec) (patterns []string) {
 }
 
 // adoptedVolumes returns the anonymous volumes that a spec mounts by name. Even a read-only mount deletes their origin.
-func adoptedVolumes(s *clusterpb.ServiceSpec) (names []string) {
-	for _, v := range claims.Volumes(s.GetName(), s.GetTask()) {
+func adoptedVolumes(service string, t *clusterpb.TaskSpec) (names []string) {
+	for _, v := range claims.Volumes(service, t) {
 		if anonymous.IsName(v.GetName()) {
 			names = append(names, v.GetName())
 		}
 	}
 	return names
+}
+
+// isAdopted reports whether a spec or an unfinished task mounts an anonymous volume by name.
+func isAdopted(st *state.State, name string) bool {
+	if !anonymous.IsName(name) {
+		return false
+	}
+	for svc := range st.Services() {
+		if slices.Contains(adoptedVolumes(svc.GetSpec().GetName(), svc.GetSpec().GetTask()), name) {
+			return true
+		}
+	}
+	for t := range st.Tasks() {
+		if isUnfinished(t) && slices.Contains(adoptedVolumes(t.GetServiceName(), t.GetSpec()), name) {
+			return true
+		}
+	}
+	return false
 }
 
 // writableTemplates returns the names of those volumes as they were written.

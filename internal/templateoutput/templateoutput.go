@@ -107,7 +107,8 @@ func (e *evaluator) pipe(p *parse.PipeNode) (values []string) {
 		if i > 0 {
 			arguments = append(arguments, values)
 		}
-		if function.Ident == "index" && len(arguments) == 2 && isLabels(command.Args[1]) {
+		readsLabel := function.Ident == "index" && len(arguments) == 2 && isLabels(command.Args[1])
+		if readsLabel {
 			values = e.label(arguments[1])
 		} else {
 			values = e.call(function.Ident, arguments)

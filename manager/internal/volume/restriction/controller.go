@@ -134,7 +134,8 @@ func plan(st *state.State, names ...string) (changes []*raftpb.Change) {
 func isNeeded(st *state.State, name string) bool {
 	_, isDefined := st.Volume(name)
 	_, hasBackups := state.BackupSet(st, name)
-	return isDefined || hasBackups || len(state.VolumeHolders(st, name)) > 0 || len(usesOf(st, name, nil)) > 0 || isAdopted(st, name)
+	exists := isDefined || hasBackups || len(state.VolumeHolders(st, name)) > 0
+	return exists || len(usesOf(st, name, nil)) > 0 || isAdopted(st, name)
 }
 
 // sweep deletes the records that are no longer needed.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/muster/muster/internal/templateoutput"
+	"github.com/muster/muster/internal/volume/templateoutput"
 )
 
 // HashesOf returns the hashes in the anonymous volumes' names that a template can yield for a service. isComplete is false

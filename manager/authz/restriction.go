@@ -100,29 +100,27 @@ func (s *Scope) checkWiderMounts(service access.Object, was, next *clusterpb.Tas
 			return nil
 		}
 		pattern := claims.Pattern(service.Name, name)
-		return cmp.Or(s.checkSharing(pattern), s.checkHashes(service, pattern, name))
+		return cmp.Or(s.checkSharing(pattern), s.checkFamilies(service, pattern, name))
 	})
 }
 
-// checkHashes rejects a template that can yield a reserved name: one with a hash that no known anonymous volume has.
-func (s *Scope) checkHashes(service access.Object, pattern, template string) error {
+// checkFamilies rejects a template that can yield a reserved name, unless a known volume has that name with another slot.
+func (s *Scope) checkFamilies(service access.Object, pattern, template string) error {
 	if !strings.HasSuffix(pattern, "*") {
 		return nil
 	}
-	hashes, isComplete := anonymous.HashesOf(template, service.Name, service.Labels)
+	families, isComplete := anonymous.FamiliesOf(template, service.Name, service.Labels)
 	if !isComplete {
 		return access.CheckAdmin(s.user, fmt.Sprintf("volume %s, whose template can compute the name of an anonymous volume or has too many alternatives,",
 			text.Quote(template)))
 	}
-	return checkEach(hashes, func(hash string) error {
-		isKnown := func(name string) bool {
-			return anonymous.HasHash(name, hash) && !restriction.IsReserved(s.st, name)
-		}
+	return checkEach(families, func(f anonymous.Family) error {
+		isKnown := func(name string) bool { return f.Has(name) && !restriction.IsReserved(s.st, name) }
 		if slices.ContainsFunc(existingVolumes(s.st, pattern), isKnown) {
 			return nil
 		}
 		return access.CheckAdmin(s.user, fmt.Sprintf("the hash %s in volume %s, which no node has reported for an anonymous volume,",
-			hash, text.Quote(template)))
+			f.Hash, text.Quote(template)))
 	})
 }
 

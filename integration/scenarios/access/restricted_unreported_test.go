@@ -152,6 +152,23 @@ func TestTemplateCannotReachAnUnreportedVolume(t *testing.T) {
 	})
 }
 
+// A task's name has dots, so a template can give a new volume the form of an anonymous one's name, with any hash.
+func TestVolumeOfAnotherServiceDoesNotVouchForAHash(t *testing.T) {
+	withUnreportedScene(t, func(s unreportedScene) {
+		s.start("agent", "--cap-add SYS_ADMIN")
+		name := s.cutOff("agent")["agent"]
+		s.remove("agent")
+		suffix := strings.TrimPrefix(name, "shop_agent.1")
+		s.dev.may("muster service create -d --name shop_x --label " + shopLabel +
+			" --mount src=shop_agent{{.Task.Name}}" + suffix + ",dst=/x,volume-label=" + shopLabel + " nginx")
+		s.Eventually("the decoy's task", func() bool { return len(s.Serving("shop_x")) == 1 })
+		time.Sleep(time.Minute)
+		s.dev.mayNot("muster " + createOnWorker("r", "--mount src=shop_agent{{if(.Task.ID)}}{{end}}.1"+suffix+",dst=/x,volume-label="+shopLabel+" nginx"))
+		s.reconnect()
+		s.expectRestricted(name)
+	})
+}
+
 func TestDeployerUsesOrdinaryTemplates(t *testing.T) {
 	withUnreportedScene(t, func(s unreportedScene) {
 		for i, template := range []string{

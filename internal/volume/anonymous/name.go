@@ -56,6 +56,3 @@ func IsName(name string) bool {
 	_, ok := ServiceOf(name)
 	return ok
 }
-
-// HasHash reports whether a name has the form of an anonymous volume's, and ends in a hash.
-func HasHash(name, hash string) bool { return IsName(name) && strings.HasSuffix(name, "."+hash) }

@@ -1,37 +1,47 @@
 package anonymous
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/muster/muster/internal/volume/templateoutput"
 )
 
-// HashesOf returns the hashes in the anonymous volumes' names that a template can yield for a service. isComplete is false
-// if the template may yield others, because it assembles a hash from a task's values or is too complex.
-func HashesOf(template, service string, labels map[string]string) (hashes []string, isComplete bool) {
+// Family is the names of anonymous volumes that differ only in their slot.
+type Family struct{ Service, Hash string }
+
+// Has reports whether a name belongs to the family.
+func (f Family) Has(name string) bool {
+	service, isName := ServiceOf(name)
+	return isName && service == f.Service && strings.HasSuffix(name, "."+f.Hash)
+}
+
+// FamiliesOf returns the families of the names that a template can yield for a service. isComplete is false if the template
+// may yield others, because it computes a family from a task's values or is too complex.
+func FamiliesOf(template, service string, labels map[string]string) (families []Family, isComplete bool) {
 	names, isComplete := templateoutput.All(template, service, labels)
+	isListed := make(map[Family]bool)
 	for _, name := range names {
 		task, hash, _ := strings.CutLast(name, ".")
-		_, slot, hasSlot := strings.CutLast(task, ".")
+		writer, slot, hasSlot := strings.CutLast(task, ".")
 		mayBeSlot := isSlot(slot) || strings.Contains(slot, templateoutput.Unknown)
-		switch {
-		case !hasSlot || !mayBeSlot:
-		case isHash(hash):
-			hashes = append(hashes, hash)
-		case mayAssembleHash(hash):
+		isLiteral := isHash(hash) && !strings.Contains(writer, templateoutput.Unknown)
+		switch f := (Family{writer, hash}); {
+		case !hasSlot || !mayBeSlot || !mayBeHash(hash):
+		case !isLiteral:
 			isComplete = false
+		case !isListed[f]:
+			isListed[f] = true
+			families = append(families, f)
 		}
 	}
-	slices.Sort(hashes)
-	return slices.Compact(hashes), isComplete
+	return families, isComplete
 }
 
 // choosableLength is the most characters of one unknown value that a user can choose, as with a slot, a run or "len".
 const choosableLength = 7
 
-// mayAssembleHash reports whether a user can make a text with unknown values equal a given hash.
-func mayAssembleHash(s string) bool {
+// mayBeHash reports whether a user can make a text, which may have unknown values, equal a given hash.
+func mayBeHash(s string) bool {
 	unknowns := strings.Count(s, templateoutput.Unknown)
 	missing := hashLength - len(strings.ReplaceAll(s, templateoutput.Unknown, ""))
 	canFill := missing >= 0 && missing <= unknowns*choosableLength

@@ -61,8 +61,8 @@ func mayYield(s *clusterpb.ServiceSpec, template, name string) bool {
 	if !anonymous.IsName(name) {
 		return true
 	}
-	hashes, _ := anonymous.HashesOf(template, s.GetName(), s.GetLabels())
-	return slices.ContainsFunc(hashes, func(hash string) bool { return anonymous.HasHash(name, hash) })
+	families, _ := anonymous.FamiliesOf(template, s.GetName(), s.GetLabels())
+	return slices.ContainsFunc(families, func(f anonymous.Family) bool { return f.Has(name) })
 }
 
 func isUnfinished(t *clusterpb.Task) bool { return !lifecycle.Ended(t.GetStatus().GetState()) }
@@ -103,7 +103,7 @@ func isAdopted(st *state.State, name string) bool {
 	return false
 }
 
-// writableTemplates returns the names of those volumes as they were written.
+// writableTemplates returns the names of the volumes that a spec mounts writable, as they were written.
 func writableTemplates(s *clusterpb.ServiceSpec) (templates []string) {
 	for _, m := range pod.Mounts(s.GetTask()) {
 		if name := m.GetVolume().GetVolume().GetName(); name != "" && !m.GetReadOnly() {

@@ -18,10 +18,13 @@ import (
 )
 
 // Index returns the index in s.Tasks of the first of several consecutive crashes, or -1. Only the slot's newest task may have
-// followed them. A new version, or a task that has stayed up, starts a new streak.
+// followed them. A new version, or a task that has stayed up, starts a new streak. Interrupted tasks are skipped.
 func Index(s slot.Slot) int {
 	first, last := LatestStreak(s)
-	if isCurrent := last == 0 || last == 1 && !hasCrashed(s.Newest()); !isCurrent {
+	if last <= 0 {
+		return first
+	}
+	if isCurrent := !hasCrashed(s.Newest()) && previous(s, 0) == last; !isCurrent {
 		return -1
 	}
 	return first
@@ -32,8 +35,8 @@ func Index(s slot.Slot) int {
 func LatestStreak(s slot.Slot) (first, last int) {
 	for last := range s.Tasks {
 		first := last
-		for first+1 < len(s.Tasks) && follows(s.Tasks[first], s.Tasks[first+1]) {
-			first++
+		for crashedEarly(s.Tasks[first]) && previous(s, first) >= 0 {
+			first = previous(s, first)
 		}
 		if first > last {
 			return first, last
@@ -42,10 +45,28 @@ func LatestStreak(s slot.Slot) (first, last int) {
 	return -1, -1
 }
 
-// follows reports whether t has crashed soon after an earlier task of the same version.
-func follows(t, earlier *clusterpb.Task) bool {
-	isRepetition := hasCrashed(t) && slot.Uptime(t, slot.EndedAt(t)) < probation.Max
-	return isRepetition && hasCrashed(earlier) && t.GetSpecVersion() == earlier.GetSpecVersion()
+// previous returns the index of the crash that precedes task i and has its version, or -1. Only interrupted tasks may lie
+// between the two.
+func previous(s slot.Slot, i int) int {
+	for j := i + 1; j < len(s.Tasks) && s.Tasks[j].GetSpecVersion() == s.Tasks[i].GetSpecVersion(); j++ {
+		if hasCrashed(s.Tasks[j]) {
+			return j
+		}
+		if !wasInterrupted(s.Tasks[j]) {
+			break
+		}
+	}
+	return -1
+}
+
+// wasInterrupted reports whether a task that has not crashed was replaced too early to show a recovery, such as after a
+// drain or the loss of its node.
+func wasInterrupted(t *clusterpb.Task) bool {
+	return !probation.ExitedByDesign(t) && slot.Uptime(t, t.GetDesiredAt().AsTime()) < probation.Max
+}
+
+func crashedEarly(t *clusterpb.Task) bool {
+	return hasCrashed(t) && slot.Uptime(t, slot.EndedAt(t)) < probation.Max
 }
 
 func hasCrashed(t *clusterpb.Task) bool {
@@ -70,7 +91,7 @@ func Of(st *state.State, serviceID string, number uint32) (earliest *Crash) {
 		if number != 0 && s.Number != number {
 			continue
 		}
-		c := cmp.Or(amongTasks(s, st.Time), withinTask(s.Newest(), st.Time))
+		c := cmp.Or(amongTasks(s, st.Time), withinTasks(s, st.Time))
 		if c != nil && (earliest == nil || c.At.Before(earliest.At)) {
 			earliest = c
 		}
@@ -89,7 +110,25 @@ func amongTasks(s slot.Slot, now time.Time) *Crash {
 	return &Crash{Task: t, At: slot.EndedAt(t), Cause: slot.Cause(t), container: max(0, slices.IndexFunc(t.GetStatus().GetContainers(), hasFailed))}
 }
 
-// withinTask is like amongTasks, for restarts in place.
+// withinTasks is like amongTasks, for restarts in place. A loop continues that of the task that it has replaced, if it
+// began soon after the start.
+func withinTasks(s slot.Slot, now time.Time) *Crash {
+	c := withinTask(s.Newest(), now)
+	if c == nil {
+		return nil
+	}
+	for _, t := range s.Tasks[1:] {
+		beganEarly := c.At.Sub(cmp.Or(c.Task.GetRunningAt(), c.Task.GetCrashedAt()).AsTime()) < probation.Max
+		earlier := withinTask(t, t.GetDesiredAt().AsTime())
+		if !beganEarly || earlier == nil || t.GetSpecVersion() != c.Task.GetSpecVersion() {
+			break
+		}
+		c = earlier
+	}
+	return c
+}
+
+// withinTask returns the first crash of the loop that a task was in at the given time, or nil.
 func withinTask(t *clusterpb.Task, now time.Time) *Crash {
 	last, i := pod.LastExit(t.GetStatus())
 	if last == nil {

@@ -15,7 +15,7 @@ import (
 func taskOf(word string) *clusterpb.Task {
 	start := time.Unix(1e9, 0)
 	end := timestamppb.New(start.Add(time.Minute))
-	if word == "crashed-late" {
+	if strings.HasSuffix(word, "-late") {
 		end = timestamppb.New(start.Add(time.Hour))
 	}
 	process := &clusterpb.ContainerStatus{StartedAt: timestamppb.New(start), FinishedAt: end}
@@ -26,8 +26,13 @@ func taskOf(word string) *clusterpb.Task {
 	switch word {
 	case "running":
 		t.Status.State = lifecycle.Running
-	case "stopped":
+	case "stopped", "stopped-late":
 		t.Status.State = lifecycle.Shutdown
+	case "lost", "lost-late":
+		t.Status.State, t.Status.At = lifecycle.Running, process.GetStartedAt()
+		t.Desired, t.DesiredAt = lifecycle.Shutdown, end
+	case "running-newer":
+		t.Status.State, t.SpecVersion = lifecycle.Running, 3
 	case "completed":
 		t.Status.State = lifecycle.Complete
 	case "unstarted":
@@ -46,7 +51,12 @@ func TestIndex(t *testing.T) {
 		"running crashed crashed crashed stopped":      3,
 		"running crashed crashed-late crashed crashed": 2,
 		"running crashed crashed crashed-older":        2,
-		"running stopped crashed crashed":              -1,
+		"running stopped crashed crashed":              3,
+		"running stopped-late crashed crashed":         -1,
+		"running-newer stopped crashed crashed":        -1,
+		"crashed lost unstarted crashed":               3,
+		"crashed crashed lost-late crashed":            1,
+		"crashed crashed completed crashed":            1,
 		"running completed completed completed":        -1,
 		"running unstarted unstarted unstarted":        -1,
 	} {

@@ -115,7 +115,8 @@ func (n *night) checkScopes(t *testing.T) {
 
 func (n *night) checkMail(t *testing.T) {
 	messages := n.mail.messages(t)
-	for _, words := range [][]string{{"exits-at-once", "shop_mailer", firstCrash}, {"disk-full", "blog_media"}} {
+	// The code is "exited" if the message precedes the second crash, and "exits-at-once" otherwise.
+	for _, words := range [][]string{{"ERROR service shop_mailer: exit", firstCrash}, {"disk-full", "blog_media"}} {
 		if !slices.ContainsFunc(messages, func(m message) bool { return containsAll(m.Subject+m.Text, words) }) {
 			t.Errorf("no message has %q: %q", words, messages)
 		}

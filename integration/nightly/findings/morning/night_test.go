@@ -116,7 +116,14 @@ func (n *night) pass() {
 		n.AwaitReady(len(n.Nodes) - 1) // the worker's disk is full
 	})
 	n.newLeader = story.LeaderOf(n.t, n.Fleet)
-	n.why = n.shell.Run("muster service why shop_mailer").Stdout
+	// If the mailer was on the old leader, it has a new task.
+	n.Eventually("the mailer to crash again", time.Minute, func() error {
+		n.why = n.shell.Run("muster service why shop_mailer").Stdout
+		if !strings.HasPrefix(n.why, "exits immediately") {
+			return fmt.Errorf("why: %s", n.why)
+		}
+		return nil
+	})
 
 	n.shell.Must("find " + n.worker.StateDir() + "/volumes -name thumbnails -exec truncate --size 0 {} +")
 	n.AwaitReady(len(n.Nodes))

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/muster/muster/internal/finding/probation"
+	"github.com/muster/muster/internal/task/inplace"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -17,8 +18,8 @@ import (
 	"github.com/muster/muster/raftstore/state"
 )
 
-// Index returns the index in s.Tasks of the first of several consecutive crashes, or -1. Only the slot's newest task may have
-// followed them. A new version, or a task that has stayed up, starts a new streak. Interrupted tasks are skipped.
+// Index returns the index in s.Tasks of the first of several consecutive crashes, or -1. Only interrupted tasks and the
+// slot's newest task may have followed them. A new version, or a task that has stayed up, starts a new streak.
 func Index(s slot.Slot) int {
 	first, last := LatestStreak(s)
 	if last <= 0 {
@@ -60,9 +61,16 @@ func previous(s slot.Slot, i int) int {
 }
 
 // wasInterrupted reports whether a task that has not crashed was replaced too early to show a recovery, such as after a
-// drain or the loss of its node.
+// drain, a reboot or the loss of its node.
 func wasInterrupted(t *clusterpb.Task) bool {
-	return !probation.ExitedByDesign(t) && slot.Uptime(t, t.GetDesiredAt().AsTime()) < probation.Max
+	if lifecycle.Wanted(t) || probation.ExitedByDesign(t) {
+		return false
+	}
+	uptime := slot.Uptime(t, slot.EndedAt(t))
+	if t.GetDesired() > lifecycle.Running && t.GetRunningAt() != nil { // a lost node reports the end late, or never
+		uptime = t.GetDesiredAt().AsTime().Sub(t.GetRunningAt().AsTime())
+	}
+	return uptime < probation.Max
 }
 
 func crashedEarly(t *clusterpb.Task) bool {
@@ -70,7 +78,7 @@ func crashedEarly(t *clusterpb.Task) bool {
 }
 
 func hasCrashed(t *clusterpb.Task) bool {
-	hasExited := lifecycle.EndedByItself(t.GetStatus().GetState()) && !lifecycle.Asked(t)
+	hasExited := lifecycle.EndedByItself(t.GetStatus().GetState()) && !lifecycle.Asked(t) && !inplace.EndedWithHost(t)
 	return hasExited && pod.MainStatus(t.GetStatus()).GetStartedAt() != nil && !probation.ExitedByDesign(t) && t.GetRun() == 0
 }
 
@@ -110,8 +118,8 @@ func amongTasks(s slot.Slot, now time.Time) *Crash {
 	return &Crash{Task: t, At: slot.EndedAt(t), Cause: slot.Cause(t), container: max(0, slices.IndexFunc(t.GetStatus().GetContainers(), hasFailed))}
 }
 
-// withinTasks is like amongTasks, for restarts in place. A loop continues that of the task that it has replaced, if it
-// began soon after the start.
+// withinTasks is like amongTasks, for restarts in place. If a loop begins soon after its task's start, it continues the loop
+// of the replaced task.
 func withinTasks(s slot.Slot, now time.Time) *Crash {
 	c := withinTask(s.Newest(), now)
 	if c == nil {
@@ -119,11 +127,15 @@ func withinTasks(s slot.Slot, now time.Time) *Crash {
 	}
 	for _, t := range s.Tasks[1:] {
 		beganEarly := c.At.Sub(cmp.Or(c.Task.GetRunningAt(), c.Task.GetCrashedAt()).AsTime()) < probation.Max
-		earlier := withinTask(t, t.GetDesiredAt().AsTime())
-		if !beganEarly || earlier == nil || t.GetSpecVersion() != c.Task.GetSpecVersion() {
+		isSameWork := t.GetSpecVersion() == c.Task.GetSpecVersion() && t.GetRun() == c.Task.GetRun()
+		if !beganEarly || !isSameWork || lifecycle.Wanted(t) {
 			break
 		}
-		c = earlier
+		if earlier := withinTask(t, t.GetDesiredAt().AsTime()); earlier != nil {
+			c = earlier
+		} else if !wasInterrupted(t) {
+			break
+		}
 	}
 	return c
 }

@@ -1,6 +1,7 @@
 package firstcrash
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,6 +32,11 @@ func taskOf(word string) *clusterpb.Task {
 	case "lost", "lost-late":
 		t.Status.State, t.Status.At = lifecycle.Running, process.GetStartedAt()
 		t.Desired, t.DesiredAt = lifecycle.Shutdown, end
+	case "lost-and-returned":
+		t.Status.State, t.Status.At = lifecycle.Shutdown, timestamppb.New(start.Add(time.Hour))
+		t.Desired, t.DesiredAt = lifecycle.Shutdown, end
+	case "rebooted", "rebooted-late":
+		process.Rebooted = true
 	case "running-newer":
 		t.Status.State, t.SpecVersion = lifecycle.Running, 3
 	case "completed":
@@ -56,6 +62,10 @@ func TestIndex(t *testing.T) {
 		"running-newer stopped crashed crashed":        -1,
 		"crashed lost unstarted crashed":               3,
 		"crashed crashed lost-late crashed":            1,
+		"crashed lost-and-returned crashed":            2,
+		"crashed rebooted crashed":                     2,
+		"crashed crashed rebooted-late":                1,
+		"crashed crashed running crashed crashed":      1,
 		"crashed crashed completed crashed":            1,
 		"running completed completed completed":        -1,
 		"running unstarted unstarted unstarted":        -1,
@@ -65,6 +75,48 @@ func TestIndex(t *testing.T) {
 			s.Tasks = append(s.Tasks, taskOf(word))
 		}
 		if got := Index(s); got != want {
+			t.Errorf("%s: got %d, want %d", newestFirst, got, want)
+		}
+	}
+}
+
+func loopingTask(word string) *clusterpb.Task {
+	t := taskOf("running")
+	at := t.GetStatus().GetAt()
+	own := t.GetStatus().GetContainers()[0]
+	own.LastExit, own.FirstCrash = &clusterpb.ContainerExit{FinishedAt: at}, &clusterpb.FirstCrash{FinishedAt: at}
+	t.CrashedAt, t.DesiredAt = at, at
+	if word != "looping" {
+		t.Desired = lifecycle.Shutdown
+	}
+	switch word {
+	case "crashed-once":
+		own.FirstCrash = nil
+	case "recovered":
+		t.DesiredAt = timestamppb.New(at.AsTime().Add(time.Hour))
+	case "older-version":
+		t.SpecVersion = 1
+	case "other-run":
+		t.Run = 1
+	}
+	return t
+}
+
+func TestLoopInPlaceContinuesAfterAReplacement(t *testing.T) {
+	for newestFirst, want := range map[string]int{
+		"looping replaced replaced":     2,
+		"looping crashed-once replaced": 2,
+		"looping recovered replaced":    0,
+		"looping looping":               0,
+		"looping older-version":         0,
+		"looping other-run":             0,
+	} {
+		var s slot.Slot
+		for word := range strings.FieldsSeq(newestFirst) {
+			s.Tasks = append(s.Tasks, loopingTask(word))
+		}
+		c := withinTasks(s, s.Newest().GetCrashedAt().AsTime())
+		if got := slices.Index(s.Tasks, c.Task); got != want {
 			t.Errorf("%s: got %d, want %d", newestFirst, got, want)
 		}
 	}

@@ -96,3 +96,22 @@ func TestInterruptedCrashLoopKeepsItsFirstCrash(t *testing.T) {
 		}
 	}
 }
+
+// A crash soon after an update is sent before the second crash, and the finding is not sent again.
+func TestNotificationQuotesTheCrashAfterAnUpdate(t *testing.T) {
+	for _, flag := range []string{"--restart-in-place=false", "--restart-in-place"} {
+		t.Run(flag, func(t *testing.T) {
+			cluster.Run(t, cluster.Config{Managers: 1, Mixed: true, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+				o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
+				hook := scenario.ServeWebhook(c, "i1")
+				defer hook.Close()
+				m1.Runtime.Script("db:2", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
+				o.Run(m1, "notify add pager --url "+hook.URL, 0, "")
+				o.Run(m1, "service create -q --name db "+flag+" db:1", 0, "")
+				o.Run(m1, "service update -q --image db:2 db", 0, "")
+				time.Sleep(90 * time.Second)
+				o.ExpectSent(hook, "have crashed since the update; the first crash logged: hello from m1", 1)
+			})
+		})
+	}
+}

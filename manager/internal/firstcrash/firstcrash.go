@@ -94,12 +94,18 @@ type Crash struct {
 }
 
 // Of returns the earliest first crash of a service's slots, or nil. If number is not 0, only that slot counts.
-func Of(st *state.State, serviceID string, number uint32) (earliest *Crash) {
-	for _, s := range slot.Group(st.TasksOf(serviceID)) {
+func Of(st *state.State, serviceID string, number uint32) *Crash {
+	return earliestOf(st, serviceID, func(s slot.Slot, now time.Time) *Crash {
 		if number != 0 && s.Number != number {
-			continue
+			return nil
 		}
-		c := cmp.Or(amongTasks(s, st.Time), withinTasks(s, st.Time))
+		return cmp.Or(amongTasks(s, now), withinTasks(s, now))
+	})
+}
+
+func earliestOf(st *state.State, serviceID string, find func(s slot.Slot, now time.Time) *Crash) (earliest *Crash) {
+	for _, s := range slot.Group(st.TasksOf(serviceID)) {
+		c := find(s, st.Time)
 		if c != nil && (earliest == nil || c.At.Before(earliest.At)) {
 			earliest = c
 		}
@@ -113,7 +119,10 @@ func amongTasks(s slot.Slot, now time.Time) *Crash {
 	if i < 0 || slot.Uptime(s.Newest(), now) >= probation.Max {
 		return nil
 	}
-	t := s.Tasks[i]
+	return crashOf(s.Tasks[i])
+}
+
+func crashOf(t *clusterpb.Task) *Crash {
 	hasFailed := func(c *clusterpb.ContainerStatus) bool { return c.GetErr() != "" }
 	return &Crash{Task: t, At: slot.EndedAt(t), Cause: slot.Cause(t), container: max(0, slices.IndexFunc(t.GetStatus().GetContainers(), hasFailed))}
 }
@@ -154,4 +163,21 @@ func withinTask(t *clusterpb.Task, now time.Time) *Crash {
 	}
 	streak := last.GetFinishedAt().AsTime().Sub(first.GetFinishedAt().AsTime())
 	return &Crash{Task: t, At: t.GetCrashedAt().AsTime().Add(-streak), Cause: first.GetErr(), container: i, logEnd: first.GetRestartedAt()}
+}
+
+// unrepeated returns a slot's recent crash that has caused its first restart, or nil.
+func unrepeated(s slot.Slot, now time.Time) *Crash {
+	t := s.Newest()
+	if slot.Uptime(t, now) >= probation.Max {
+		return nil
+	}
+	if failed := inplace.LastFailure(t); hasCrashed(failed) && failed.GetAttempt() == 0 {
+		c := crashOf(failed)
+		c.Task, c.logEnd = t, pod.StatusAt(t.GetStatus(), c.container).GetStartedAt()
+		return c
+	}
+	if i := previous(s, 0); i >= 0 && s.Tasks[i].GetAttempt() == 0 {
+		return crashOf(s.Tasks[i])
+	}
+	return nil
 }

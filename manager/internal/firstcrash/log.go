@@ -1,6 +1,7 @@
 package firstcrash
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -29,12 +30,14 @@ func Explains(cause whypb.Cause) bool {
 	}, cause)
 }
 
-// OfFinding is like [Of], for the subject of a finding that the first crash may explain.
+// OfFinding is like [Of], for the subject of a finding that the first crash may explain. It also returns a crash that has
+// not been repeated yet, because a finding may be sent before the second crash, and is sent only once.
 func OfFinding(st *state.State, f *clusterpb.Finding) *Crash {
 	if !Explains(finding.CauseOf(f.GetCode())) {
 		return nil
 	}
-	return Of(st, f.GetSubject().GetId(), 0)
+	serviceID := f.GetSubject().GetId()
+	return cmp.Or(Of(st, serviceID, 0), earliestOf(st, serviceID, unrepeated))
 }
 
 // Dialer prepares a connection to the control port of a node.

@@ -115,3 +115,20 @@ func TestNotificationQuotesTheCrashAfterAnUpdate(t *testing.T) {
 		})
 	}
 }
+
+func TestNotificationDoesNotQuoteAnEarlierCrash(t *testing.T) {
+	cluster.Run(t, cluster.Config{Managers: 1, Workers: 2, Idle: 1}, func(_ context.Context, c *cluster.Cluster) {
+		o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
+		c.Nodes["w1"].Runtime.Script("db:2", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
+		c.Nodes["w2"].Runtime.Script("db:2", executortest.Behaviour{ExitAfter: 7 * time.Minute, Exit: executor.Exit{Code: 3}})
+		o.Run(m1, "service create -q --name db --mode global --constraint node.role==worker db:1", 0, "")
+		o.Run(m1, "service update -q --image db:2 db", 0, "")
+		c.Nodes["w1"].Runtime.Script("db:2", executortest.Behaviour{})
+		time.Sleep(5 * time.Minute)
+		hook := scenario.ServeWebhook(c, "i1")
+		defer hook.Close()
+		o.Run(m1, "notify add pager --url "+hook.URL, 0, "")
+		time.Sleep(3 * time.Minute)
+		o.ExpectSent(hook, "the first crash logged: hello from w2", 1)
+	})
+}

@@ -22,7 +22,7 @@ import (
 // slot's newest task may have followed them. A new version, or a task that has stayed up, starts a new streak.
 func Index(s slot.Slot) int {
 	first, last := LatestStreak(s)
-	if last <= 0 {
+	if last <= 0 { // there is no streak, or the newest task is part of it
 		return first
 	}
 	if isCurrent := !hasCrashed(s.Newest()) && previous(s, 0) == last; !isCurrent {
@@ -61,7 +61,7 @@ func previous(s slot.Slot, i int) int {
 }
 
 // wasInterrupted reports whether a task that has not crashed was replaced too early to show a recovery, such as after a
-// drain, a reboot or the loss of its node.
+// drain, a reboot, a failed start or the loss of its node.
 func wasInterrupted(t *clusterpb.Task) bool {
 	if lifecycle.Wanted(t) || probation.ExitedByDesign(t) {
 		return false
@@ -135,7 +135,7 @@ func withinTasks(s slot.Slot, now time.Time) *Crash {
 		return nil
 	}
 	for _, t := range s.Tasks[1:] {
-		beganEarly := c.At.Sub(cmp.Or(c.Task.GetRunningAt(), c.Task.GetCrashedAt()).AsTime()) < probation.Max
+		beganEarly := c.Task.GetRunningAt() == nil || c.At.Sub(c.Task.GetRunningAt().AsTime()) < probation.Max
 		isSameWork := t.GetSpecVersion() == c.Task.GetSpecVersion() && t.GetRun() == c.Task.GetRun()
 		if !beganEarly || !isSameWork || lifecycle.Wanted(t) {
 			break
@@ -168,7 +168,7 @@ func withinTask(t *clusterpb.Task, now time.Time) *Crash {
 // unrepeated returns a slot's recent crash that has caused its first restart, or nil.
 func unrepeated(s slot.Slot, now time.Time) *Crash {
 	t := s.Newest()
-	if slot.Uptime(t, now) >= probation.Max {
+	if slot.Uptime(t, now) >= probation.Max || probation.ExitedByDesign(t) {
 		return nil
 	}
 	if failed := inplace.LastFailure(t); hasCrashed(failed) && failed.GetAttempt() == 0 {

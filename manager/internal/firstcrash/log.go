@@ -1,7 +1,6 @@
 package firstcrash
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -37,7 +37,16 @@ func OfFinding(st *state.State, f *clusterpb.Finding) *Crash {
 		return nil
 	}
 	serviceID := f.GetSubject().GetId()
-	return cmp.Or(Of(st, serviceID, 0), earliestOf(st, serviceID, unrepeated))
+	if c := Of(st, serviceID, 0); c != nil {
+		return c
+	}
+	return earliestOf(st, serviceID, func(s slot.Slot, now time.Time) *Crash {
+		c := unrepeated(s, now)
+		if c == nil || c.At.Before(f.GetStartedAt().AsTime()) {
+			return nil
+		}
+		return c
+	})
 }
 
 // Dialer prepares a connection to the control port of a node.

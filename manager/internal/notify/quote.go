@@ -17,7 +17,7 @@ const (
 	maxQuote    = 500
 )
 
-// withFirstCrashes returns a copy of the list in which the start of a crash loop quotes the log of its first crash. The quote
+// withFirstCrashes returns a copy of the list in which the start of a finding quotes the log of its first crash. The quote
 // is read for each delivery, so that no log line is stored in raft.
 func (n *Notifier) withFirstCrashes(ctx context.Context, list []*clusterpb.Notification) []*clusterpb.Notification {
 	ctx, cancel := context.WithTimeout(ctx, firstcrash.Timeout)

@@ -85,5 +85,5 @@ func (m *Monitor) PeerPorts(ctx context.Context) error {
 		isOutdated := w.Leaderless || slices.ContainsFunc(w.Nodes, func(n Node) bool { return n.ID == id && n.Stale })
 		return isOutdated || down.Plain[id] || down.Encrypted[id]
 	}
-	return m.peerPorts.Check(ctx, m.plane.cfg.Netns, desired.WithoutDown(w), isSkipped)
+	return m.peerPorts.Check(ctx, m.plane.cfg.Netns, desired.WithoutDown(w), &m.plane.forwarding, isSkipped)
 }

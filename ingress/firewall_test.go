@@ -252,6 +252,11 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 		if got != ports {
 			t.Errorf("%s: got %q, want %q", stage, got, ports)
 		}
+		for _, port := range []string{"8001/tcp", "8002/tcp"} {
+			if drops := n.plane.forwarding.Drops(port); drops != (port == ports) {
+				t.Errorf("%s: %s is dropped: %t", stage, port, drops)
+			}
+		}
 	}
 	l.in(n.netns, "sh", "-ec", "ip link add uplink type bridge; ip link set uplink up; ip route add 198.51.100.0/24 dev uplink")
 	l.in(n.netns, "nft", "table inet host { chain raw { type filter hook prerouting priority -250; tcp dport 8002 drop; }; }")
@@ -276,4 +281,8 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 		l.in(n.netns, "nft", "delete table inet new")
 		expect("after "+rule, "")
 	}
+	l.in(n.netns, "nft", "table inet host { chain later { type filter hook forward priority 0; meta l4proto tcp ct original proto-dst 8001 drop; }; }")
+	expect("before the firewall is removed", "8001/tcp")
+	l.in(n.netns, "nft", "delete table inet host")
+	expect("without a firewall", "")
 }

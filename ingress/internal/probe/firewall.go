@@ -33,6 +33,8 @@ type Forwarding struct {
 	retryAt time.Time
 	delay   time.Duration
 	closed  closedPorts
+	// hasChains is false if the last check found no firewall, and therefore has not updated closed.
+	hasChains bool
 
 	routePorts routePorts
 }
@@ -42,6 +44,14 @@ func (f *Forwarding) Forget() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.subject = ""
+}
+
+// Drops reports whether the last check has found that a change of the firewall closed a port, such as "8080/tcp".
+func (f *Forwarding) Drops(port string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	isIntended, isClosed := f.closed.isIntended[port]
+	return f.hasChains && isClosed && !isIntended
 }
 
 // Bridges reports the firewalls that drop the traffic of bridge networks, as a [*Finding]. If there are no bridges, it
@@ -74,7 +84,8 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	defer f.mu.Unlock()
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
-	if f.closed.observe(rules); err != nil || len(rules.Chains) == 0 {
+	f.hasChains = len(rules.Chains) > 0
+	if f.closed.observe(rules); err != nil || !f.hasChains {
 		return err
 	}
 	key := slices.Clone(rules.Digest[:])

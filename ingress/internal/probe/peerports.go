@@ -52,9 +52,10 @@ type peerPort struct {
 }
 
 // Check runs one round from the network namespace netns, and returns a [*Finding] or nil. It skips a node whose tunnel
-// is down, because that node may be rebooting. Calls must not overlap.
-func (p *PeerPorts) Check(ctx context.Context, netns string, w *desired.Want, isDown func(nodeID string) bool) error {
-	return p.check(w, isDown, func(to netip.AddrPort) (isOpen bool, err error) {
+// is down, because that node may be rebooting. It also skips a published port that this node's firewall drops, because the
+// other node may forward the probe to a task on this one. Calls must not overlap.
+func (p *PeerPorts) Check(ctx context.Context, netns string, w *desired.Want, own *Forwarding, isDown func(nodeID string) bool) error {
+	return p.check(w, own.Drops, isDown, func(to netip.AddrPort) (isOpen bool, err error) {
 		err = namespace.In(netns, func() (err error) {
 			isOpen, err = sendSYN(ctx, to)
 			return err
@@ -63,7 +64,7 @@ func (p *PeerPorts) Check(ctx context.Context, netns string, w *desired.Want, is
 	})
 }
 
-func (p *PeerPorts) check(w *desired.Want, isDown func(nodeID string) bool, connect connector) error {
+func (p *PeerPorts) check(w *desired.Want, isDropped func(port string) bool, isDown func(nodeID string) bool, connect connector) error {
 	peer := successor(w)
 	if peer == nil {
 		return nil
@@ -82,7 +83,8 @@ func (p *PeerPorts) check(w *desired.Want, isDown func(nodeID string) bool, conn
 		p.ports[number] = port
 		service := published[number]
 		port.delay--
-		if isDown(peer.ID) || service != nil && len(service.Endpoints) == 0 {
+		isInconclusive := service != nil && (len(service.Endpoints) == 0 || isDropped(tcpPort(number)))
+		if isDown(peer.ID) || isInconclusive {
 			*port = peerPort{wasOpen: port.wasOpen, isClosedElsewhere: port.isClosedElsewhere}
 		} else if port.delay <= 0 {
 			probing.Go(func() {
@@ -98,7 +100,7 @@ func (p *PeerPorts) check(w *desired.Want, isDown func(nodeID string) bool, conn
 	var closed []string
 	for _, number := range numbers {
 		if port := p.ports[number]; port.hasClosed() && !port.isClosedElsewhere {
-			closed = append(closed, desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: number}.String())
+			closed = append(closed, tcpPort(number))
 		}
 	}
 	if len(closed) == 0 {
@@ -108,6 +110,10 @@ func (p *PeerPorts) check(w *desired.Want, isDown func(nodeID string) bool, conn
 		Fault: PortUnreachable, NodeID: peer.ID, Ports: closed,
 		Text: fmt.Sprintf("node %s has stopped accepting connections from this node on %s", describeNode(*peer), text.List(closed, 5)),
 	}
+}
+
+func tcpPort(number uint16) string {
+	return desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: number}.String()
 }
 
 // hasClosed is false for a port that was never open, which is closed on purpose.

@@ -27,6 +27,8 @@ type probedPeer struct {
 	PeerPorts
 	want   desired.Want
 	isDown bool
+	// dropped is the port that the prober's own firewall drops.
+	dropped string
 
 	mu   sync.Mutex
 	syns map[string]int
@@ -52,9 +54,10 @@ func (p *probedPeer) run(rounds int, err error, closed ...string) (reported stri
 		}
 		return true, nil
 	}
+	isDropped := func(port string) bool { return port == p.dropped }
 	for range rounds {
 		reported = ""
-		if f, ok := errors.AsType[*Finding](p.check(&p.want, func(string) bool { return p.isDown }, connect)); ok && f.NodeID == "n3" {
+		if f, ok := errors.AsType[*Finding](p.check(&p.want, isDropped, func(string) bool { return p.isDown }, connect)); ok && f.NodeID == "n3" {
 			reported = strings.Join(f.Ports, " ")
 		}
 	}
@@ -113,6 +116,19 @@ func TestPeerPortsAreNotReportedDuringARebootOrARollout(t *testing.T) {
 	}
 }
 
+func TestPeerIsNotBlamedForTheProbersFirewall(t *testing.T) {
+	p := newProbedPeer()
+	p.run(1, nil)
+	p.dropped = "8080/tcp"
+	if got := p.run(detectionRounds, nil, peerHTTP, peerPublished); got != "80/tcp" {
+		t.Errorf("got %q while the prober drops 8080/tcp", got)
+	}
+	p.dropped = ""
+	if got := p.run(detectionRounds, nil, peerPublished); got != "8080/tcp" {
+		t.Errorf("got %q for a port that stays closed afterwards", got)
+	}
+}
+
 func TestPeerPortsAreProbedRarely(t *testing.T) {
 	const roundsPerHour = 720
 	p := newProbedPeer()
@@ -130,7 +146,7 @@ func TestEachNodeProbesTheNextInARing(t *testing.T) {
 			t.Errorf("node %d probes %d, want %d", self, got.Index, want)
 		}
 	}
-	if err := new(PeerPorts).check(&desired.Want{Proxy: true}, nil, nil); err != nil {
+	if err := new(PeerPorts).check(&desired.Want{Proxy: true}, nil, nil, nil); err != nil {
 		t.Errorf("a single node: %v", err)
 	}
 }

@@ -38,11 +38,17 @@ func watchDefaultRoutes(lookUp func(net.IP) ([]netlink.Route, error)) func(conte
 // watchGateway returns a check for an IPv4 default gateway that fails to resolve, after one has worked.
 func watchGateway(state func(context.Context) (net.IP, int)) func(context.Context) error {
 	worked := false
+	var unresolved net.IP
 	return func(ctx context.Context) error {
 		gateway, nud := state(ctx)
 		worked = worked || nud == netlink.NUD_REACHABLE
-		isUnresolved := nud&(netlink.NUD_FAILED|netlink.NUD_INCOMPLETE) != 0
-		if worked && isUnresolved {
+		// The kernel deletes failed entries when the neighbor table is large, so a missing entry is not a recovery.
+		if nud&(netlink.NUD_FAILED|netlink.NUD_INCOMPLETE) != 0 {
+			unresolved = gateway
+		} else if nud != netlink.NUD_NONE || !gateway.Equal(unresolved) {
+			unresolved = nil
+		}
+		if worked && unresolved != nil {
 			return &finding.Error{Key: "gateway", Text: gateway.String() + " does not respond to ARP requests", Remedy: "Check the router, and the host's link and route."}
 		}
 		return nil

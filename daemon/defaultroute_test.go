@@ -52,3 +52,33 @@ func TestOnlyAGatewayThatWorkedIsReported(t *testing.T) {
 		}
 	}
 }
+
+// The kernel deletes failed entries once the neighbor table, which all network namespaces share, reaches gc_thresh1.
+func TestDeletedNeighborEntryIsNotARecovery(t *testing.T) {
+	var gateway net.IP
+	var nud int
+	check := watchGateway(func(context.Context) (net.IP, int) { return gateway, nud })
+	first, second := net.IPv4(192, 0, 2, 1), net.IPv4(192, 0, 2, 2)
+	for i, step := range []struct {
+		gateway net.IP
+		nud     int
+		fails   bool
+	}{
+		{first, netlink.NUD_REACHABLE, false},
+		{first, netlink.NUD_FAILED, true},
+		{first, 0, true},
+		{first, 0, true},
+		{first, netlink.NUD_STALE, false},
+		{first, 0, false},
+		{first, netlink.NUD_FAILED, true},
+		{second, 0, false},
+		{second, netlink.NUD_FAILED, true},
+		{nil, 0, false},
+		{nil, 0, false},
+	} {
+		gateway, nud = step.gateway, step.nud
+		if err := check(t.Context()); (err != nil) != step.fails {
+			t.Errorf("step %d: %v", i, err)
+		}
+	}
+}

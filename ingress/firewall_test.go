@@ -281,6 +281,13 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 		l.in(n.netns, "nft", "delete table inet new")
 		expect("after "+rule, "")
 	}
+	l.in(n.netns, "nft", "table inet new { chain c { type filter hook forward priority 0; policy drop; }; }")
+	err := n.plane.Obstructed(t.Context())
+	if !n.plane.forwarding.Drops("8001/tcp") {
+		t.Errorf("8001/tcp is not dropped along with all other traffic: %v", err)
+	}
+	l.in(n.netns, "nft", "delete table inet new")
+	expect("after a policy that drops", "")
 	l.in(n.netns, "nft", "table inet host { chain later { type filter hook forward priority 0; meta l4proto tcp ct original proto-dst 8001 drop; }; }")
 	expect("before the firewall is removed", "8001/tcp")
 	l.in(n.netns, "nft", "delete table inet host")

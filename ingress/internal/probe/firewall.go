@@ -28,13 +28,12 @@ type Forwarding struct {
 
 	mu      sync.Mutex // held during a probe
 	subject string     // the firewalls and paths of the last probe
+	losses  []loss
 	result  error
 	// A probe that could not be completed is repeated at retryAt, with a growing delay.
 	retryAt time.Time
 	delay   time.Duration
 	closed  closedPorts
-	// hasChains is false if the last check found no firewall, and therefore has not updated closed.
-	hasChains bool
 
 	routePorts routePorts
 }
@@ -46,12 +45,12 @@ func (f *Forwarding) Forget() {
 	f.subject = ""
 }
 
-// Drops reports whether the last check has found that a change of the firewall closed a port, such as "8080/tcp".
+// Drops reports whether the last probe has lost the packets of a port, such as "8080/tcp", that is not closed on purpose.
 func (f *Forwarding) Drops(port string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	isIntended, isClosed := f.closed.isIntended[port]
-	return f.hasChains && isClosed && !isIntended
+	isLost := slices.ContainsFunc(f.losses, func(l loss) bool { return l.name == port })
+	return isLost && !f.closed.isIntended[port]
 }
 
 // Bridges reports the firewalls that drop the traffic of bridge networks, as a [*Finding]. If there are no bridges, it
@@ -84,8 +83,8 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	defer f.mu.Unlock()
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
-	f.hasChains = len(rules.Chains) > 0
-	if f.closed.observe(rules); err != nil || !f.hasChains {
+	if f.closed.observe(rules); err != nil || len(rules.Chains) == 0 {
+		f.subject, f.losses = "", nil
 		return err
 	}
 	key := slices.Clone(rules.Digest[:])
@@ -101,7 +100,8 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 		trace = r.traceExempted
 	}
 	losses, err := trace(k, paths, rules.Chains)
-	if f.subject = subject; err != nil {
+	f.subject, f.losses = subject, losses
+	if err != nil {
 		f.delay = wait.Double(f.delay, time.Second, time.Hour)
 		f.result, f.retryAt = fmt.Errorf("probe the firewall: %w", err), time.Now().Add(f.delay)
 		return f.result

@@ -52,8 +52,8 @@ type peerPort struct {
 }
 
 // Check runs one round from the network namespace netns, and returns a [*Finding] or nil. It skips a node whose tunnel
-// is down, because that node may be rebooting. It also skips a published port that this node's firewall drops, because the
-// other node may forward the probe to a task on this one. Calls must not overlap.
+// is down, because that node may be rebooting. It also skips a port that has a task behind this node's firewall if
+// that firewall drops it, because the other node may forward the probe to that task. Calls must not overlap.
 func (p *PeerPorts) Check(ctx context.Context, netns string, w *desired.Want, own *Forwarding, isDown func(nodeID string) bool) error {
 	return p.check(w, own.Drops, isDown, func(to netip.AddrPort) (isOpen bool, err error) {
 		err = namespace.In(netns, func() (err error) {
@@ -83,8 +83,9 @@ func (p *PeerPorts) check(w *desired.Want, isDropped func(port string) bool, isD
 		p.ports[number] = port
 		service := published[number]
 		port.delay--
-		isInconclusive := service != nil && (len(service.Endpoints) == 0 || isDropped(tcpPort(number)))
-		if isDown(peer.ID) || isInconclusive {
+		hasNoTask := service != nil && len(service.Endpoints) == 0
+		isBlockedHere := service != nil && isDropped(tcpPort(number)) && hasLocalTask(w, service)
+		if isDown(peer.ID) || hasNoTask || isBlockedHere {
 			*port = peerPort{wasOpen: port.wasOpen, isClosedElsewhere: port.isClosedElsewhere}
 		} else if port.delay <= 0 {
 			probing.Go(func() {
@@ -114,6 +115,16 @@ func (p *PeerPorts) check(w *desired.Want, isDropped func(port string) bool, isD
 
 func tcpPort(number uint16) string {
 	return desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: number}.String()
+}
+
+func hasLocalTask(w *desired.Want, service *desired.Port) bool {
+	var local []netip.Addr
+	for _, t := range w.Tasks {
+		local = append(local, desired.TaskAddrs(t)...)
+	}
+	return slices.ContainsFunc(service.Endpoints, func(e desired.Endpoint) bool {
+		return slices.Contains(local, e.Addr4.Addr()) || slices.Contains(local, e.Addr6.Addr())
+	})
 }
 
 // hasClosed is false for a port that was never open, which is closed on purpose.

@@ -120,6 +120,11 @@ func TestPeerIsNotBlamedForTheProbersFirewall(t *testing.T) {
 	p := newProbedPeer()
 	p.run(1, nil)
 	p.dropped = "8080/tcp"
+	if got := p.run(detectionRounds, nil, peerPublished); got != "8080/tcp" {
+		t.Errorf("got %q while the prober runs no task of the port", got)
+	}
+	local := desired.Attachment{Addrs: []netip.Addr{netip.MustParseAddrPort(secondTask).Addr()}}
+	p.want.Tasks = []desired.Task{{Attachments: []desired.Attachment{local}}}
 	if got := p.run(detectionRounds, nil, peerHTTP, peerPublished); got != "80/tcp" {
 		t.Errorf("got %q while the prober drops 8080/tcp", got)
 	}

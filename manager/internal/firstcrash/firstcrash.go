@@ -36,8 +36,12 @@ func Index(s slot.Slot) int {
 func LatestStreak(s slot.Slot) (first, last int) {
 	for last := range s.Tasks {
 		first := last
-		for crashedEarly(s.Tasks[first]) && previous(s, first) >= 0 {
-			first = previous(s, first)
+		for crashedEarly(s.Tasks[first]) {
+			earlier := previous(s, first)
+			if earlier < 0 {
+				break
+			}
+			first = earlier
 		}
 		if first > last {
 			return first, last
@@ -89,28 +93,30 @@ type Crash struct {
 	At    time.Time
 	Cause string
 
+	isSingle  bool // no second crash has followed yet
 	container int
 	logEnd    *timestamppb.Timestamp // set if later processes have written to the same log
 }
 
 // Of returns the earliest first crash of a service's slots, or nil. If number is not 0, only that slot counts.
 func Of(st *state.State, serviceID string, number uint32) *Crash {
-	return earliestOf(st, serviceID, func(s slot.Slot, now time.Time) *Crash {
-		if number != 0 && s.Number != number {
-			return nil
-		}
-		return cmp.Or(amongTasks(s, now), withinTasks(s, now))
+	return earliest(st, serviceID, func(c *Crash) bool {
+		return !c.isSingle && (number == 0 || c.Task.GetSlot() == number)
 	})
 }
 
-func earliestOf(st *state.State, serviceID string, find func(s slot.Slot, now time.Time) *Crash) (earliest *Crash) {
+// earliest returns the earliest of the first crashes of a service's slots that count, or nil.
+func earliest(st *state.State, serviceID string, counts func(*Crash) bool) (first *Crash) {
 	for _, s := range slot.Group(st.TasksOf(serviceID)) {
-		c := find(s, st.Time)
-		if c != nil && (earliest == nil || c.At.Before(earliest.At)) {
-			earliest = c
+		c := cmp.Or(amongTasks(s, st.Time), withinTasks(s, st.Time), unrepeated(s, st.Time))
+		if c == nil || !counts(c) {
+			continue
+		}
+		if first == nil || c.At.Before(first.At) {
+			first = c
 		}
 	}
-	return earliest
+	return first
 }
 
 // amongTasks returns the first crash of a slot whose tasks are replaced, unless the slot has recovered long ago.
@@ -171,13 +177,15 @@ func unrepeated(s slot.Slot, now time.Time) *Crash {
 	if slot.Uptime(t, now) >= probation.Max || probation.ExitedByDesign(t) {
 		return nil
 	}
+	var c *Crash
 	if failed := inplace.LastFailure(t); hasCrashed(failed) && failed.GetAttempt() == 0 {
-		c := crashOf(failed)
+		c = crashOf(failed)
 		c.Task, c.logEnd = t, pod.StatusAt(t.GetStatus(), c.container).GetStartedAt()
-		return c
+	} else if i := previous(s, 0); i >= 0 && s.Tasks[i].GetAttempt() == 0 {
+		c = crashOf(s.Tasks[i])
+	} else {
+		return nil
 	}
-	if i := previous(s, 0); i >= 0 && s.Tasks[i].GetAttempt() == 0 {
-		return crashOf(s.Tasks[i])
-	}
-	return nil
+	c.isSingle = true
+	return c
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/text"
-	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -36,16 +35,8 @@ func OfFinding(st *state.State, f *clusterpb.Finding) *Crash {
 	if !Explains(finding.CauseOf(f.GetCode())) {
 		return nil
 	}
-	serviceID := f.GetSubject().GetId()
-	if c := Of(st, serviceID, 0); c != nil {
-		return c
-	}
-	return earliestOf(st, serviceID, func(s slot.Slot, now time.Time) *Crash {
-		c := unrepeated(s, now)
-		if c == nil || c.At.Before(f.GetStartedAt().AsTime()) {
-			return nil
-		}
-		return c
+	return earliest(st, f.GetSubject().GetId(), func(c *Crash) bool {
+		return !c.isSingle || !c.At.Before(f.GetStartedAt().AsTime())
 	})
 }
 

@@ -77,24 +77,28 @@ func TestInterruptedCrashLoopKeepsItsFirstCrash(t *testing.T) {
 		for _, flag := range []string{"", "--restart-in-place"} {
 			t.Run(name+" "+flag, func(t *testing.T) {
 				cluster.Run(t, cluster.Config{Managers: 1, Workers: 2}, func(_ context.Context, c *cluster.Cluster) {
-					o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
-					c.Nodes["w1"].Runtime.Script("db", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
-					o.Run(m1, "node update --availability pause w2", 0, "")
-					o.Run(m1, "service create -q --name db -p 5432:5432 --constraint node.role==worker --restart-delay 1s "+flag+" db", 0, "")
-					o.Run(m1, "node update --availability active w2", 0, "")
-					for _, node := range []string{"w1", "w2"} {
-						c.Nodes[node].Runtime.Script("db", executortest.Behaviour{ExitAfter: 100 * time.Millisecond, Exit: executor.Exit{Code: 1}})
-					}
-					time.Sleep(5 * time.Minute)
-					interrupt(o, "w1")
-					time.Sleep(time.Minute)
-					interrupt(o, "w2")
-					time.Sleep(5 * time.Minute)
-					o.RunWithInput("m1", "", "service why db", command.ExitBroken, `first crash was task \w+ on w1, .* ago: exit status 2\n`)
+					interruptCrashLoop(c, flag, interrupt)
 				})
 			})
 		}
 	}
+}
+
+func interruptCrashLoop(c *cluster.Cluster, flag string, interrupt func(o scenario.Operator, node string)) {
+	o, m1 := scenario.Operator{Cluster: c}, c.Nodes["m1"]
+	c.Nodes["w1"].Runtime.Script("db", executortest.Behaviour{ExitAfter: time.Minute, Exit: executor.Exit{Code: 2}})
+	o.Run(m1, "node update --availability pause w2", 0, "")
+	o.Run(m1, "service create -q --name db -p 5432:5432 --constraint node.role==worker --restart-delay 1s "+flag+" db", 0, "")
+	o.Run(m1, "node update --availability active w2", 0, "")
+	for _, node := range []string{"w1", "w2"} {
+		c.Nodes[node].Runtime.Script("db", executortest.Behaviour{ExitAfter: 100 * time.Millisecond, Exit: executor.Exit{Code: 1}})
+	}
+	time.Sleep(5 * time.Minute)
+	interrupt(o, "w1")
+	time.Sleep(time.Minute)
+	interrupt(o, "w2")
+	time.Sleep(5 * time.Minute)
+	o.RunWithInput("m1", "", "service why db", command.ExitBroken, `first crash was task \w+ on w1, .* ago: exit status 2\n`)
 }
 
 // A crash soon after an update is sent before the second crash, and the finding is not sent again.

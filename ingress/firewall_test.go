@@ -281,13 +281,19 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 		l.in(n.netns, "nft", "delete table inet new")
 		expect("after "+rule, "")
 	}
-	l.in(n.netns, "nft", "table inet new { chain c { type filter hook forward priority 0; policy drop; }; }")
-	err := n.plane.Obstructed(t.Context())
-	if !n.plane.forwarding.Drops("8001/tcp") {
-		t.Errorf("8001/tcp is not dropped along with all other traffic: %v", err)
+	for rule, want := range map[string]bool{
+		"policy drop":           true,
+		`iifname "mu0" drop`:    true,
+		"meta l4proto udp drop": false,
+	} {
+		l.in(n.netns, "nft", "table inet new { chain c { type filter hook forward priority 0; "+rule+"; }; }")
+		err := n.plane.Obstructed(t.Context())
+		if drops := n.plane.forwarding.Drops("8001/tcp"); err == nil || drops != want {
+			t.Errorf("%s: 8001/tcp is dropped: %t, with the error %v", rule, drops, err)
+		}
+		l.in(n.netns, "nft", "delete table inet new")
+		expect("after "+rule, "")
 	}
-	l.in(n.netns, "nft", "delete table inet new")
-	expect("after a policy that drops", "")
 	l.in(n.netns, "nft", "table inet host { chain later { type filter hook forward priority 0; meta l4proto tcp ct original proto-dst 8001 drop; }; }")
 	expect("before the firewall is removed", "8001/tcp")
 	l.in(n.netns, "nft", "delete table inet host")

@@ -45,12 +45,15 @@ func (f *Forwarding) Forget() {
 	f.subject = ""
 }
 
-// Drops reports whether the last probe has lost the packets of a port, such as "8080/tcp", that is not closed on purpose.
+// Drops reports whether the last complete probe has lost packets for the tasks of a TCP port, such as "8080/tcp". A port
+// that is closed on purpose does not count.
 func (f *Forwarding) Drops(port string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	isLost := slices.ContainsFunc(f.losses, func(l loss) bool { return l.name == port })
-	return isLost && !f.closed.isIntended[port]
+	return slices.ContainsFunc(f.losses, func(l loss) bool {
+		isOnTheWay := l.name == port || l.name == clientsToTasks || l.name == nodesToTasks
+		return isOnTheWay && l.protocol == unix.IPPROTO_TCP && !f.closed.isIntended[l.name]
+	})
 }
 
 // Bridges reports the firewalls that drop the traffic of bridge networks, as a [*Finding]. If there are no bridges, it
@@ -100,12 +103,12 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 		trace = r.traceExempted
 	}
 	losses, err := trace(k, paths, rules.Chains)
-	f.subject, f.losses = subject, losses
-	if err != nil {
+	if f.subject = subject; err != nil {
 		f.delay = wait.Double(f.delay, time.Second, time.Hour)
 		f.result, f.retryAt = fmt.Errorf("probe the firewall: %w", err), time.Now().Add(f.delay)
 		return f.result
 	}
+	f.losses = losses
 	general := slices.DeleteFunc(slices.Clone(losses), func(l loss) bool { return l.service != nil })
 	if f.result = describeLosses(general, append(TaskDevices(), BridgeDevices(bridges)...)); f.result == nil {
 		f.result = f.closed.describe(losses)

@@ -22,6 +22,12 @@ type path struct {
 	service *service
 }
 
+// The names of the paths that lead into this node's tasks from elsewhere.
+const (
+	clientsToTasks = "from clients to tasks"
+	nodesToTasks   = "from other nodes to tasks"
+)
+
 // rig is a temporary veth pair in the node's namespace. Firewalls match devices by name, so one end is named like a
 // container's device. The other end represents the external network.
 type rig struct {
@@ -65,7 +71,7 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 	r := taskRig()
 	task, other, outside := r.addr(container, v6), r.addr(peerContainer, v6), r.addr(client, v6)
 	paths := []path{
-		{"from clients to tasks", r.fromOutside(), outside, task, true, nil},
+		{clientsToTasks, r.fromOutside(), outside, task, true, nil},
 		{"from tasks to external hosts", r.fromInside(), task, outside, false, nil},
 		{"between tasks", r.fromInside(), task, other, false, nil},
 	}
@@ -83,7 +89,7 @@ func taskPaths(w *desired.Want, vni uint32, port uint16, v6 bool) []path {
 		return paths
 	}
 	frames := tunnelSender{peer.Underlay.Unmap(), netip.AddrPortFrom(w.Self.Underlay.Unmap(), port), reserved.NodeMAC(peer.Index), reserved.NodeMAC(w.Self.Index), vni}
-	return append(paths, path{"from other nodes to tasks", frames, task, other, false, nil})
+	return append(paths, path{nodesToTasks, frames, task, other, false, nil})
 }
 
 // The default device names of bridge networks. A user may choose other names.

@@ -35,9 +35,11 @@ func OfFinding(st *state.State, f *clusterpb.Finding) *Crash {
 	if !Explains(finding.CauseOf(f.GetCode())) {
 		return nil
 	}
-	return earliest(st, f.GetSubject().GetId(), func(c *Crash) bool {
-		return !c.isSingle || !c.At.Before(f.GetStartedAt().AsTime())
-	})
+	serviceID := f.GetSubject().GetId()
+	if c := Of(st, serviceID, 0); c != nil {
+		return c
+	}
+	return earliest(st, serviceID, func(c *Crash) bool { return !c.At.Before(f.GetStartedAt().AsTime()) })
 }
 
 // Dialer prepares a connection to the control port of a node.

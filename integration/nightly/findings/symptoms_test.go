@@ -19,8 +19,6 @@ func TestSymptomBreakages(t *testing.T) {
 func symptomBreakages(c *observedCluster) []stagedFault {
 	const subject, filter = "node node1", "nft 'table inet fw { chain c { type filter hook %s priority 0; %s; }; }'"
 	const logger = "$(cut -d' ' -f1 state/logger.pid | head -n 1)"
-	// The kernel does the same on a host with many neighbors.
-	const collectNeighbors = "while ip route show default | grep -qF 192.0.2.9; do sleep 7; ip neigh flush nud failed; done </dev/null >/dev/null 2>&1 &"
 	n, route := c.Nodes[0], "default via "+c.Clients[0].Addr.String()
 	return []stagedFault{{
 		code: "starts-failing", subject: subject, advice: "containerd.log", fix: c.sh(n, "chattr -i $(find state/containerd -type d -path '*overlayfs/snapshots')"),
@@ -37,7 +35,11 @@ func symptomBreakages(c *observedCluster) []stagedFault {
 		stage: c.sh(n, "ip route add "+route+`; muster node doctor || [ "$MUSTER_TEST_STANDING" = open ]; ip route del default`),
 	}, {
 		code: "default-route-lost", subject: subject, advice: "Check the router", fix: c.sh(n, "ip route replace "+route),
-		stage: c.sh(n, "sleep 12; ip route replace default via 192.0.2.9 dev eth0 onlink; "+collectNeighbors),
+		stage: c.sh(n, "sleep 12; ip route replace default via 192.0.2.9 dev eth0 onlink"),
+	}, {
+		// The kernel also deletes failed neighbor entries, on a host with many neighbors.
+		code: "default-route-lost", subject: subject, advice: "Check the router", fix: c.sh(n, "ip route replace "+route),
+		stage: c.sh(n, "ip route replace default via 192.0.2.9 dev eth0 onlink; sleep 20; for i in $(seq 20); do ip neigh flush nud failed; sleep 1; done"),
 	}, {
 		code: "connections-failing", subject: subject, advice: "check the firewall", fix: c.sh(n, "nft delete table inet fw"),
 		stage: c.sh(n, fmt.Sprintf(filter, "forward", "tcp dport 80 drop")),

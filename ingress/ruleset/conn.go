@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"math/bits"
 	"slices"
 
 	"github.com/google/nftables"
@@ -16,12 +15,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxElementsPerMessage is how many elements go into one message. The library stores the
-// length of a list in 16 bits and silently loses elements beyond 64 KiB.
+// maxElementsPerMessage is how many elements go into one message. Netlink stores the length of a list in 16 bits.
 const maxElementsPerMessage = 500
 
-// socketBuffer is the size of the socket's buffers. A transaction is sent in one write and
-// acknowledged message by message. 20,000 endpoints need about 3 MiB.
+// socketBuffer is the size of the socket's buffers. A transaction is sent in one write, and
+// the kernel echoes each new rule. 20,000 endpoints need about 3 MiB.
 const socketBuffer = 64 << 20
 
 // Read returns the kernel's table, or nil if there is none. Like every function in this file, it
@@ -60,8 +58,7 @@ func readRules(id ID) (*Table, error) {
 		return nil, fmt.Errorf("list nftables table %s: %w", id.Name, err)
 	}
 	t := &Table{ID: id, Chains: make(map[string]*Chain), Sets: make(map[string]*Set)}
-	// Test both byte orders, because the library decodes the big-endian flags in the host's byte order.
-	t.dormant = (nt.Flags|bits.ReverseBytes32(nt.Flags))&unix.NFT_TABLE_F_DORMANT != 0
+	t.dormant = nt.Flags&nftables.TableFlagDormant != 0
 	if err := t.readChains(c); err != nil {
 		return nil, err
 	}
@@ -183,10 +180,8 @@ func (w writer) rebuild(want *Table, create bool) error {
 		w.c.DelTable(w.t) // cannot fail: the preceding AddTable ensures that the table exists
 		w.c.AddTable(w.t)
 	}
-	for i, name := range slices.Sorted(maps.Keys(want.Sets)) {
-		spec := w.set(want.Sets[name])
-		spec.ID = uint32(i + 1) // unique in the transaction; the library's own counter is not safe for concurrent use
-		if err := w.c.AddSet(spec, nil); err != nil {
+	for _, name := range slices.Sorted(maps.Keys(want.Sets)) {
+		if err := w.c.AddSet(w.set(want.Sets[name]), nil); err != nil {
 			return fmt.Errorf("set %s: %w", name, err)
 		}
 	}

@@ -14,8 +14,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-var errSent = errors.New("sent")
-
 // messagesFor returns the netlink messages for a change, without sending them to the kernel: "newchain
 // d1_16", "newsetelem endpoints 2" and so on.
 func messagesFor(t *testing.T, have, want *Table) (messages []string) {
@@ -24,7 +22,7 @@ func messagesFor(t *testing.T, have, want *Table) (messages []string) {
 		for _, m := range all {
 			messages = append(messages, describe(t, m))
 		}
-		return nil, errSent
+		return nil, nil
 	}))
 	if err != nil {
 		t.Fatal(err)
@@ -38,7 +36,7 @@ func messagesFor(t *testing.T, have, want *Table) (messages []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Flush(); !errors.Is(err, errSent) {
+	if err := c.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	return messages
@@ -151,7 +149,7 @@ func count(messages []string, m string) (n int) {
 	return n
 }
 
-// Elements must be split across messages, because the library loses elements if a message is too long.
+// Elements must be split across messages, because a list cannot exceed 64 KiB.
 func TestElementsAreSplitAcrossMessages(t *testing.T) {
 	want := mesh(nil)
 	want.PutPort(tcp, 80, taskAddrs(want.Family, 2*maxElementsPerMessage+7))

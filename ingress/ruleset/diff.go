@@ -94,9 +94,7 @@ func structuralDifference(have, want *Table) string {
 		switch {
 		case s == nil:
 			return fmt.Sprintf("set %s is missing", name)
-		// Do not compare the key types of verdict maps, because the library misreads them.
-		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes && !w.isVerdictMap() ||
-			s.Spec.IsMap != w.Spec.IsMap || s.Spec.Interval != w.Spec.Interval:
+		case s.Spec.KeyType.Bytes != w.Spec.KeyType.Bytes || s.Spec.IsMap != w.Spec.IsMap || s.Spec.Interval != w.Spec.Interval:
 			return fmt.Sprintf("set %s has a different type", name)
 		case !sameOptions(s, w):
 			return fmt.Sprintf("set %s has different options", name)

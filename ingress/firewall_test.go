@@ -253,7 +253,7 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", stage, got, ports)
 		}
 		for _, port := range []string{"8001/tcp", "8002/tcp"} {
-			if drops := n.plane.forwarding.Drops(port); drops != (port == ports) {
+			if drops := n.plane.forwarding.Drops(port, false); drops != (port == ports) {
 				t.Errorf("%s: %s is dropped: %t", stage, port, drops)
 			}
 		}
@@ -282,13 +282,14 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 		expect("after "+rule, "")
 	}
 	for rule, want := range map[string]bool{
-		"policy drop":           true,
-		`iifname "mu0" drop`:    true,
-		"meta l4proto udp drop": false,
+		"policy drop":            true,
+		`iifname "mu0" drop`:     true,
+		"meta l4proto udp drop":  false,
+		"meta nfproto ipv6 drop": false,
 	} {
 		l.in(n.netns, "nft", "table inet new { chain c { type filter hook forward priority 0; "+rule+"; }; }")
 		err := n.plane.Obstructed(t.Context())
-		if drops := n.plane.forwarding.Drops("8001/tcp"); err == nil || drops != want {
+		if drops := n.plane.forwarding.Drops("8001/tcp", false); err == nil || drops != want {
 			t.Errorf("%s: 8001/tcp is dropped: %t, with the error %v", rule, drops, err)
 		}
 		l.in(n.netns, "nft", "delete table inet new")

@@ -45,14 +45,15 @@ func (f *Forwarding) Forget() {
 	f.subject = ""
 }
 
-// Drops reports whether the last complete probe has lost packets for the tasks of a TCP port, such as "8080/tcp". A port
-// that is closed on purpose does not count.
-func (f *Forwarding) Drops(port string) bool {
+// Drops reports whether the last complete probe has lost packets of an address family for the tasks of a TCP port, such
+// as "8080/tcp". A port that is closed on purpose does not count.
+func (f *Forwarding) Drops(port string, isIPv6 bool) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.ContainsFunc(f.losses, func(l loss) bool {
 		isOnTheWay := l.name == port || l.name == clientsToTasks || l.name == nodesToTasks
-		return isOnTheWay && l.protocol == unix.IPPROTO_TCP && !f.closed.isIntended[l.name]
+		isSameKind := l.protocol == unix.IPPROTO_TCP && l.from.Is6() == isIPv6
+		return isOnTheWay && isSameKind && !f.closed.isIntended[l.name]
 	})
 }
 
@@ -86,9 +87,13 @@ func (f *Forwarding) check(k *kernel.Handle, r rig, paths []path, bridges []Brid
 	defer f.mu.Unlock()
 	_ = f.Docker.Repair() // the probe reports the consequence of a failure
 	rules, err := f.reader.Read(hostfw.Prerouting, hostfw.Forward)
-	if f.closed.observe(rules); err != nil || len(rules.Chains) == 0 {
-		f.subject, f.losses = "", nil
+	f.closed.observe(rules)
+	if err != nil {
 		return err
+	}
+	if len(rules.Chains) == 0 {
+		f.subject, f.losses = "", nil
+		return nil
 	}
 	key := slices.Clone(rules.Digest[:])
 	for _, p := range paths {

@@ -22,7 +22,7 @@ type path struct {
 	service *service
 }
 
-// The names of the paths that lead into this node's tasks from elsewhere.
+// The names of the paths that route traffic to this node's tasks from elsewhere.
 const (
 	clientsToTasks = "from clients to tasks"
 	nodesToTasks   = "from other nodes to tasks"

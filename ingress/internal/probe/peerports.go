@@ -55,7 +55,8 @@ type peerPort struct {
 // is down, because that node may be rebooting. It also skips a port that has a task behind this node's firewall if
 // that firewall drops it, because the other node may forward the probe to that task. Calls must not overlap.
 func (p *PeerPorts) Check(ctx context.Context, netns string, w *desired.Want, own *Forwarding, isDown func(nodeID string) bool) error {
-	return p.check(w, own.Drops, isDown, func(to netip.AddrPort) (isOpen bool, err error) {
+	isDropped := func(port string) bool { return own.Drops(port, w.Self.Underlay.Unmap().Is6()) }
+	return p.check(w, isDropped, isDown, func(to netip.AddrPort) (isOpen bool, err error) {
 		err = namespace.In(netns, func() (err error) {
 			isOpen, err = sendSYN(ctx, to)
 			return err

@@ -93,30 +93,46 @@ type Crash struct {
 	At    time.Time
 	Cause string
 
-	isSingle  bool // no second crash has followed yet
 	container int
 	logEnd    *timestamppb.Timestamp // set if later processes have written to the same log
 }
 
 // Of returns the earliest first crash of a service's slots, or nil. If number is not 0, only that slot counts.
 func Of(st *state.State, serviceID string, number uint32) *Crash {
-	return earliest(st, serviceID, func(c *Crash) bool {
-		return !c.isSingle && (number == 0 || c.Task.GetSlot() == number)
-	})
+	slots := slot.Group(st.TasksOf(serviceID))
+	if number != 0 {
+		slots = slices.DeleteFunc(slots, func(s slot.Slot) bool { return s.Number != number })
+	}
+	return earliestLoop(slots, st.Time)
 }
 
-// earliest returns the earliest of the first crashes of a service's slots that count, or nil.
-func earliest(st *state.State, serviceID string, counts func(*Crash) bool) (first *Crash) {
-	for _, s := range slot.Group(st.TasksOf(serviceID)) {
-		c := cmp.Or(amongTasks(s, st.Time), withinTasks(s, st.Time), unrepeated(s, st.Time))
-		if c == nil || !counts(c) {
-			continue
-		}
-		if first == nil || c.At.Before(first.At) {
-			first = c
+func earliestLoop(slots []slot.Slot, now time.Time) (first *Crash) {
+	for _, s := range slots {
+		first = earlierOf(first, cmp.Or(amongTasks(s, now), withinTasks(s, now)))
+	}
+	return first
+}
+
+// earliestCrash is like earliestLoop. If no slot is in a loop, it returns the earliest single crash since a time.
+func earliestCrash(slots []slot.Slot, since, now time.Time) *Crash {
+	first := earliestLoop(slots, now)
+	if first != nil {
+		return first
+	}
+	for _, s := range slots {
+		if c := unrepeated(s, now); c != nil && !c.At.Before(since) {
+			first = earlierOf(first, c)
 		}
 	}
 	return first
+}
+
+// earlierOf returns the earlier of two crashes, either of which may be nil.
+func earlierOf(a, b *Crash) *Crash {
+	if a == nil || b != nil && b.At.Before(a.At) {
+		return b
+	}
+	return a
 }
 
 // amongTasks returns the first crash of a slot whose tasks are replaced, unless the slot has recovered long ago.
@@ -177,15 +193,13 @@ func unrepeated(s slot.Slot, now time.Time) *Crash {
 	if slot.Uptime(t, now) >= probation.Max || probation.ExitedByDesign(t) {
 		return nil
 	}
-	var c *Crash
 	if failed := inplace.LastFailure(t); hasCrashed(failed) && failed.GetAttempt() == 0 {
-		c = crashOf(failed)
+		c := crashOf(failed)
 		c.Task, c.logEnd = t, pod.StatusAt(t.GetStatus(), c.container).GetStartedAt()
-	} else if i := previous(s, 0); i >= 0 && s.Tasks[i].GetAttempt() == 0 {
-		c = crashOf(s.Tasks[i])
-	} else {
-		return nil
+		return c
 	}
-	c.isSingle = true
-	return c
+	if i := previous(s, 0); i >= 0 && s.Tasks[i].GetAttempt() == 0 {
+		return crashOf(s.Tasks[i])
+	}
+	return nil
 }

@@ -121,3 +121,36 @@ func TestLoopInPlaceContinuesAfterAReplacement(t *testing.T) {
 		}
 	}
 }
+
+// slotCrashedAt returns a slot with a running task after the given crashes, newest first.
+func slotCrashedAt(now time.Time, crashes ...time.Time) slot.Slot {
+	running := taskOf("running")
+	running.RunningAt = timestamppb.New(now)
+	s := slot.Slot{Tasks: []*clusterpb.Task{running}}
+	for _, at := range crashes {
+		crashed := taskOf("crashed")
+		crashed.Status.At = timestamppb.New(at)
+		crashed.Status.Containers[0].FinishedAt = timestamppb.New(at)
+		s.Tasks = append(s.Tasks, crashed)
+	}
+	return s
+}
+
+func TestALoopPrecedesASingleCrash(t *testing.T) {
+	second := func(n int64) time.Time { return time.Unix(1e9+n, 0) }
+	now := second(60)
+	early, late, loop := slotCrashedAt(now, second(10)), slotCrashedAt(now, second(20)), slotCrashedAt(now, second(40), second(30))
+	for name, c := range map[string]struct {
+		slots       []slot.Slot
+		since, want time.Time
+	}{
+		"a later loop":                     {[]slot.Slot{early, loop, late}, second(0), second(30)},
+		"a loop that precedes the finding": {[]slot.Slot{loop}, second(50), second(30)},
+		"single crashes":                   {[]slot.Slot{late, early}, second(0), second(10)},
+		"a crash before the finding":       {[]slot.Slot{early, late}, second(15), second(20)},
+	} {
+		if got := earliestCrash(c.slots, c.since, now); got == nil || !got.At.Equal(c.want) {
+			t.Errorf("%s: got %+v, want the crash at %v", name, got, c.want)
+		}
+	}
+}

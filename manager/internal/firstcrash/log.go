@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
@@ -35,11 +36,7 @@ func OfFinding(st *state.State, f *clusterpb.Finding) *Crash {
 	if !Explains(finding.CauseOf(f.GetCode())) {
 		return nil
 	}
-	serviceID := f.GetSubject().GetId()
-	if c := Of(st, serviceID, 0); c != nil {
-		return c
-	}
-	return earliest(st, serviceID, func(c *Crash) bool { return !c.At.Before(f.GetStartedAt().AsTime()) })
+	return earliestCrash(slot.Group(st.TasksOf(f.GetSubject().GetId())), f.GetStartedAt().AsTime(), st.Time)
 }
 
 // Dialer prepares a connection to the control port of a node.

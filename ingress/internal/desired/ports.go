@@ -34,6 +34,11 @@ func IsOwnPort(w *Want, p Port) bool {
 	return slices.Contains(w.Own, Listener{p.Protocol, p.Published})
 }
 
+// HasLocalTask reports whether a port leads to a task of this node.
+func HasLocalTask(w *Want, p Port) bool {
+	return slices.ContainsFunc(slices.Collect(p.endpointAddrs), addrsOfTasks(w.Tasks).Has)
+}
+
 // PortAllows reports whether the client may connect to the port at the destination address "called".
 func PortAllows(p Port, client, called netip.Addr) bool {
 	within := func(p netip.Prefix) bool { return p.Contains(client) }

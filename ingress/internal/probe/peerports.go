@@ -85,7 +85,7 @@ func (p *PeerPorts) check(w *desired.Want, isDropped func(port string) bool, isD
 		service := published[number]
 		port.delay--
 		hasNoTask := service != nil && len(service.Endpoints) == 0
-		isBlockedHere := service != nil && isDropped(tcpPort(number)) && hasLocalTask(w, service)
+		isBlockedHere := service != nil && isDropped(tcpPort(number)) && desired.HasLocalTask(w, *service)
 		if isDown(peer.ID) || hasNoTask || isBlockedHere {
 			*port = peerPort{wasOpen: port.wasOpen, isClosedElsewhere: port.isClosedElsewhere}
 		} else if port.delay <= 0 {
@@ -116,16 +116,6 @@ func (p *PeerPorts) check(w *desired.Want, isDropped func(port string) bool, isD
 
 func tcpPort(number uint16) string {
 	return desired.PortKey{Protocol: unix.IPPROTO_TCP, Port: number}.String()
-}
-
-func hasLocalTask(w *desired.Want, service *desired.Port) bool {
-	var local []netip.Addr
-	for _, t := range w.Tasks {
-		local = append(local, desired.TaskAddrs(t)...)
-	}
-	return slices.ContainsFunc(service.Endpoints, func(e desired.Endpoint) bool {
-		return slices.Contains(local, e.Addr4.Addr()) || slices.Contains(local, e.Addr6.Addr())
-	})
 }
 
 // hasClosed is false for a port that was never open, which is closed on purpose.

@@ -36,7 +36,7 @@ func SetFence(until time.Time) error {
 	defer func() { go c.CloseLasting() }() //nolint:errcheck // as in commit
 	w := writer{c: c, t: c.AddTable(&nftables.Table{Name: fenceTable, Family: nftables.TableFamilyINet})}
 	c.FlushTable(w.t)
-	set := &nftables.Set{Table: w.t, ID: 1, Name: leaseSet, KeyType: nftables.TypeNFProto, HasTimeout: true}
+	set := &nftables.Set{Table: w.t, Name: leaseSet, KeyType: nftables.TypeNFProto, HasTimeout: true}
 	if err := c.AddSet(set, nil); err != nil {
 		return fmt.Errorf("set %s: %w", leaseSet, err)
 	}

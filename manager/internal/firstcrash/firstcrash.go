@@ -106,6 +106,7 @@ func Of(st *state.State, serviceID string, number uint32) *Crash {
 	return earliestLoop(slots, st.Time)
 }
 
+// earliestLoop returns the earliest first crash of the slots that are in a crash loop, or nil.
 func earliestLoop(slots []slot.Slot, now time.Time) (first *Crash) {
 	for _, s := range slots {
 		first = earlierOf(first, cmp.Or(amongTasks(s, now), withinTasks(s, now)))
@@ -113,7 +114,7 @@ func earliestLoop(slots []slot.Slot, now time.Time) (first *Crash) {
 	return first
 }
 
-// earliestCrash is like earliestLoop. If no slot is in a loop, it returns the earliest single crash since a time.
+// earliestCrash is like earliestLoop. If no slot is in a loop, it returns the earliest single crash at or after since.
 func earliestCrash(slots []slot.Slot, since, now time.Time) *Crash {
 	first := earliestLoop(slots, now)
 	if first != nil {

@@ -136,7 +136,7 @@ func slotCrashedAt(now time.Time, crashes ...time.Time) slot.Slot {
 	return s
 }
 
-func TestALoopPrecedesASingleCrash(t *testing.T) {
+func TestALoopIsPreferredToASingleCrash(t *testing.T) {
 	second := func(n int64) time.Time { return time.Unix(1e9+n, 0) }
 	now := second(60)
 	early, late, loop := slotCrashedAt(now, second(10)), slotCrashedAt(now, second(20)), slotCrashedAt(now, second(40), second(30))

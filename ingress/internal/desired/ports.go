@@ -34,7 +34,7 @@ func IsOwnPort(w *Want, p Port) bool {
 	return slices.Contains(w.Own, Listener{p.Protocol, p.Published})
 }
 
-// HasLocalTask reports whether a port leads to a task of this node.
+// HasLocalTask reports whether a port routes to a task on this node.
 func HasLocalTask(w *Want, p Port) bool {
 	return slices.ContainsFunc(slices.Collect(p.endpointAddrs), addrsOfTasks(w.Tasks).Has)
 }

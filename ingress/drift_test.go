@@ -25,8 +25,10 @@ func TestDrift(t *testing.T) {
 	reload := func(script string) string {
 		return "rules=$(nft -t list table ip muster | grep -v ' comment ' | sed '" + script + "') && nft delete table ip muster && echo \"$rules\" | nft -f -"
 	}
-	// replaceRule replaces a rule with a drop rule that has the same comment.
-	const replaceRule = `rule=$(nft -a list chain ip muster forget | sed -n 's/.*\(comment ".*"\) # \(handle .*\)/\2 drop \1/p') && echo "replace rule ip muster forget $rule" | nft -f -`
+	// replaceRule replaces a chain's only rule with a drop rule that has the same comment.
+	replaceRule := func(chain string) string {
+		return `rule=$(nft -a list chain ` + chain + ` | sed -n 's/.*\(comment ".*"\) # \(handle .*\)/\2 drop \1/p') && echo "replace rule ` + chain + ` $rule" | nft -f -`
+	}
 	tests := map[string]struct {
 		harm string
 		want string // expected in the report
@@ -62,7 +64,8 @@ func TestDrift(t *testing.T) {
 		"zones dormant":             {"nft add table ip muster_zones '{ flags dormant; }'", "nftables ip muster_zones: the table is dormant"},
 		"set size":                  {reload("/set empty {/a size 1"), "set empty has different options"},
 		"set timeout":               {reload("/set empty {/a flags timeout"), "set empty has different options"},
-		"rule replaced":             {replaceRule, "chain forget has different rules"},
+		"rule replaced":             {replaceRule("ip muster forget"), "chain forget has different rules"},
+		"zone rule replaced":        {replaceRule("ip muster_zones zone"), "nftables ip muster_zones: chain zone has different rules"},
 		"verdict changed":           {"nft delete element ip muster ports { tcp . 8002 }; nft add element ip muster ports { tcp . 8002 : drop }", "set ports has unexpected element tcp . 8002"},
 		"ARP off":                   {"ip link set mu0 arp off", "arp off"},
 		"device in a bridge":        {"ip link add br9 type bridge; ip link set mu0 master br9", "has a master"},

@@ -45,8 +45,8 @@ func hold(f family) []Rule {
 	return append([]Rule{rule(f.nft, "queue until an endpoint is ready", []expr.Any{&expr.Queue{Num: HoldQueue}})}, rejectNoEndpoint(f)...)
 }
 
-// supportedExprs returns a rule's expressions in a form that this kernel accepts. Rules are compared by
-// tag, so the substitution does not change the rule's identity.
+// supportedExprs returns a rule's expressions in a form that this kernel accepts. The substitution changes
+// neither the rule's tag nor its outline.
 func supportedExprs(r Rule) ([]expr.Any, error) {
 	if !usesQueue(r) {
 		return r.Exprs, nil

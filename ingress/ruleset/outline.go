@@ -27,6 +27,9 @@ func outlineOf(exprs [][]byte) string {
 			outline = fmt.Appendf(outline, "(%s)", bytes.TrimRight(attr(data, unix.NFTA_LOOKUP_SET), "\x00"))
 		}
 	}
+	if string(outline) == "rule target" || string(outline) == "rule counter" { // the substitutes of supportedExprs
+		return "rule queue"
+	}
 	return string(outline)
 }
 

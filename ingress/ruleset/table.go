@@ -92,12 +92,7 @@ func (s *Set) isVerdictMap() bool {
 func rule(family nftables.TableFamily, purpose string, parts ...[]expr.Any) Rule {
 	exprs := slices.Concat(parts...)
 	encoded := encode(family, exprs)
-	r := Rule{Tag: tag(purpose, encoded), Exprs: exprs}
-	// A queue rule gets no outline, because the kernel may hold a substitute expression; see supportedExprs.
-	if !usesQueue(r) {
-		r.outline = outlineOf(encoded)
-	}
-	return r
+	return Rule{Tag: tag(purpose, encoded), Exprs: exprs, outline: outlineOf(encoded)}
 }
 
 func tag(purpose string, encoded [][]byte) string {

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"github.com/google/nftables/xt"
 )
 
 // Rules read from the kernel are compared only by tag and by a coarse outline, so rules that behave differently must
@@ -97,5 +99,25 @@ func TestZonesDependOnlyOnOverlayGroup(t *testing.T) {
 	}
 	if c := Diff(NewZones(nftables.TableFamilyIPv4, names), NewZones(nftables.TableFamilyIPv4, names)); c.Len() != 0 {
 		t.Errorf("two identical tables differ: %v", c)
+	}
+}
+
+func TestQueueRuleMatchesOnlyItsSubstitutes(t *testing.T) {
+	const fam = nftables.TableFamilyIPv4
+	want := hold(family{nft: fam})[0]
+	for name, c := range map[string]struct {
+		inKernel []expr.Any
+		isSame   bool
+	}{
+		"queue":           {want.Exprs, true},
+		"iptables target": {[]expr.Any{&expr.Target{Name: "NFQUEUE", Info: new(make(xt.Unknown, 8))}}, true},
+		"counter":         {counter(), true},
+		"drop":            {verdict(expr.VerdictDrop), false},
+		"counted drop":    {slices.Concat(counter(), verdict(expr.VerdictDrop)), false},
+	} {
+		have := Rule{Tag: want.Tag, outline: outlineOf(encode(fam, c.inKernel))}
+		if got := sameRule(have, want); got != c.isSame {
+			t.Errorf("%s: got %t, want %t", name, got, c.isSame)
+		}
 	}
 }

@@ -31,7 +31,7 @@ func NewZones(fam nftables.TableFamily, n Names) *Table {
 		ID: ID{Family: fam, Name: Zones}, Sets: make(map[string]*Set),
 		Chains: map[string]*Chain{"zone": {
 			Type: nftables.ChainTypeFilter, Hook: nftables.ChainHookPrerouting, Priority: nftables.ChainPriorityRaw,
-			Rules: []Rule{{Tag: tag("keep ingress nodes apart", encoded), encoded: encoded}},
+			Rules: []Rule{{Tag: tag("keep ingress nodes apart", encoded), encoded: encoded, outline: outlineOf(encoded)}},
 		}},
 	}
 }

@@ -45,8 +45,7 @@ func hold(f family) []Rule {
 	return append([]Rule{rule(f.nft, "queue until an endpoint is ready", []expr.Any{&expr.Queue{Num: HoldQueue}})}, rejectNoEndpoint(f)...)
 }
 
-// supportedExprs returns a rule's expressions in a form that this kernel accepts. The substitution changes
-// neither the rule's tag nor its outline.
+// supportedExprs returns a rule's expressions in a form that this kernel accepts. The rule keeps its tag.
 func supportedExprs(r Rule) ([]expr.Any, error) {
 	if !usesQueue(r) {
 		return r.Exprs, nil
@@ -56,6 +55,12 @@ func supportedExprs(r Rule) ([]expr.Any, error) {
 		return counter(), nil // do not fail the whole table; CheckQueue reports the error
 	}
 	return []expr.Any{queue}, err
+}
+
+// isSubstitute reports whether supportedExprs can have written the rule have in place of want. It does not ask which
+// substitute this kernel needs, because that takes a transaction, and [Diff] is pure.
+func isSubstitute(have, want Rule) bool {
+	return usesQueue(want) && (have.outline == "rule target(NFQUEUE)" || have.outline == "rule counter")
 }
 
 func usesQueue(r Rule) bool {

@@ -11,7 +11,7 @@ import (
 
 // outlineOf summarizes encoded expressions, to detect a rule that was edited but kept its comment. The kernel renumbers
 // registers and adds defaults, so the summary contains only the parts that the kernel returns unchanged: expression
-// names, comparisons, constants, verdicts and set names.
+// names, comparisons, constants, verdicts, and the names of sets and iptables targets.
 func outlineOf(exprs [][]byte) string {
 	outline := []byte("rule")
 	for _, e := range exprs {
@@ -25,10 +25,9 @@ func outlineOf(exprs [][]byte) string {
 			outline = fmt.Appendf(outline, "(%x %x)", attr(attr(value, unix.NFTA_DATA_VERDICT), unix.NFTA_VERDICT_CODE), datum(value))
 		case "lookup":
 			outline = fmt.Appendf(outline, "(%s)", bytes.TrimRight(attr(data, unix.NFTA_LOOKUP_SET), "\x00"))
+		case "target":
+			outline = fmt.Appendf(outline, "(%s)", bytes.TrimRight(attr(data, unix.NFTA_TARGET_NAME), "\x00"))
 		}
-	}
-	if string(outline) == "rule target" || string(outline) == "rule counter" { // the substitutes of supportedExprs
-		return "rule queue"
 	}
 	return string(outline)
 }
@@ -51,7 +50,7 @@ func attr(list []byte, kind uint16) []byte {
 	return nil
 }
 
-// sameRule compares the tags of two rules. If both rules have an outline, it also compares the outlines.
-func sameRule(a, b Rule) bool {
-	return a.Tag == b.Tag && (a.outline == b.outline || a.outline == "" || b.outline == "")
+// sameRule reports whether a rule is the planned one, by tag and outline.
+func sameRule(have, want Rule) bool {
+	return have.Tag == want.Tag && (have.outline == want.outline || isSubstitute(have, want))
 }

@@ -53,7 +53,7 @@ type Rule struct {
 	// encoded holds the rule's expressions in the kernel's format, if the library cannot represent
 	// them.
 	encoded [][]byte
-	// outline is the result of outlineOf for the rule's expressions; empty if not compared.
+	// outline is the result of outlineOf for the rule's expressions.
 	outline string
 }
 

@@ -111,6 +111,7 @@ func TestQueueRuleMatchesOnlyItsSubstitutes(t *testing.T) {
 	}{
 		"queue":           {want.Exprs, true},
 		"iptables target": {[]expr.Any{&expr.Target{Name: "NFQUEUE", Info: new(make(xt.Unknown, 8))}}, true},
+		"other target":    {[]expr.Any{&expr.Target{Name: "REJECT", Info: new(make(xt.Unknown, 8))}}, false},
 		"counter":         {counter(), true},
 		"drop":            {verdict(expr.VerdictDrop), false},
 		"counted drop":    {slices.Concat(counter(), verdict(expr.VerdictDrop)), false},

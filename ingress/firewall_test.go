@@ -300,3 +300,27 @@ func TestFirewallRulesForOnePort(t *testing.T) {
 	l.in(n.netns, "nft", "delete table inet host")
 	expect("without a firewall", "")
 }
+
+// TestAFailedProbeKeepsTheKnownDrops checks that a node does not blame its peers for its own firewall while it cannot
+// probe that firewall.
+func TestAFailedProbeKeepsTheKnownDrops(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, 1, false)
+	l.apply()
+	l.publish(8001, l.task(0, "a"))
+	l.apply()
+	n := l.nodes[0]
+	l.in(n.netns, "nft", "table inet host { chain c { type filter hook forward priority 0; policy drop; }; }")
+	if err := n.plane.Obstructed(t.Context()); err == nil {
+		t.Fatal("the policy drop is not reported")
+	}
+
+	l.in(n.netns, "ip", "link", "add", "probe-mt", "type", "bridge") // takes the name of the probe's veth
+	n.plane.forwarding.Forget()
+	if err := n.plane.Obstructed(t.Context()); err == nil || !strings.Contains(err.Error(), "probe the firewall") {
+		t.Fatalf("the probe did not fail: %v", err)
+	}
+	if !n.plane.forwarding.Drops("8001/tcp", false) {
+		t.Error("the failed probe discarded the earlier result")
+	}
+}

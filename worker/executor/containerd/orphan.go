@@ -170,7 +170,7 @@ func (x *Executor) endOrphans(taskID string) error {
 	if len(left) == 0 && !exists(x.shimSocket(taskID)) && !exists(runcState) {
 		return nil
 	}
-	x.cfg.Log.Warn("containerd lost a task: killing its remaining processes", "task", taskID)
+	x.cfg.Log.Warn("cleaning up a task that containerd has no record of: its start was interrupted, or containerd lost its state", "task", taskID)
 	if err := killShims(taskID, x.cfg.Namespace, x.cfg.RunDir); err != nil {
 		return err
 	}

@@ -26,6 +26,9 @@ func Traffic(v *clusterpb.TrafficVerdict) string {
 	case clusterpb.TrafficVerdict_RESULT_FAILED:
 		return "failed (" + counts + ")"
 	case clusterpb.TrafficVerdict_RESULT_NOT_JUDGED:
+		if v.GetErrors() > 0 { // as when the previous version fails too
+			return "not judged (" + counts + ")"
+		}
 		if v.GetRequests() == 1 {
 			return "not judged (1 request)"
 		}

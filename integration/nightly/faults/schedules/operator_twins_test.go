@@ -51,9 +51,9 @@ var twinActions = []action{
 	{"scale the twins", 2, canDeploy, withTwins((*operator).scaleTwins)},
 	{"rotate the twins' secret", 2, canDeploy, withTwins((*operator).rotateTwinSecret)},
 	{"roll the twins back", 4, canRollTwinsBack, withTwins((*operator).rollTwinsBack)},
-	{"override a held rollout", 2, canDeploy, withTwins(override("LISTEN_7000=never", "pause", statusTimedOut))},
-	{"override a paused rollout", 2, canDeploy, withTwins(override("STATUS=500", "pause", statusPaused))},
-	{"override an automatic rollback", 2, canDeploy, withTwins(override("STATUS=500", "rollback", statusRolledBack))},
+	{"override a held rollout", 2, canDeploy, withWarmTwins(override("LISTEN_7000=never", "pause", statusTimedOut))},
+	{"override a paused rollout", 2, canDeploy, withWarmTwins(override("STATUS=500", "pause", statusPaused))},
+	{"override an automatic rollback", 2, canDeploy, withWarmTwins(override("STATUS=500", "rollback", statusRolledBack))},
 	{"reuse the name of the twins' removed secret", 2, canDeploy, withTwins((*operator).reuseTwinSecretName)},
 }
 
@@ -90,6 +90,17 @@ func withTwins(do func(*operator)) func(*operator) {
 		o.await(o.checkFindings) // only successful requests end a finding about errors
 		cancel()
 		visitor.Wait()
+	}
+}
+
+// withWarmTwins is like withTwins, but lets a slow start from an earlier fault end first. The traffic check stops a bad
+// version only if it is worse than the previous one.
+func withWarmTwins(do func(*operator)) func(*operator) {
+	return func(o *operator) {
+		if o.twins.exist {
+			o.await(o.checkTwinsAreWarm)
+		}
+		withTwins(do)(o)
 	}
 }
 

@@ -46,6 +46,22 @@ func TestStackThatWasStoppedBeforeItsLastBackupComesBack(t *testing.T) {
 	})
 }
 
+func TestRestoreOfAStoppedStacksVolumesKeepsItsDefinition(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		o.deployShop("shop", "second")
+		o.backUpShop("shop", "orders")
+		o.backUpWithoutServices()
+		o.do("backup restore -y shop_data", "backup restore -y shop_log")
+		time.Sleep(time.Minute)
+		o.backUpShop("shop", "last")
+		o.do("volume backups create shop_log")
+		o.removeShop("shop")
+		o.do("backup restore -y shop")
+		o.expectPassword("shop", "second")
+		o.expectContent("w1", "last", volumesOfShop("shop")...)
+	})
+}
+
 func TestCopyOfAStoppedStackHasItsDefinitionAndPolicy(t *testing.T) {
 	for name, options := range map[string]string{"local": "", "foreign": "--source bucket -i key "} {
 		t.Run(name, func(t *testing.T) {

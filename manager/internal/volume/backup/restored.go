@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/manager/internal/job"
 	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/manager/internal/volume/definition"
+	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/raftstore/state"
 )
@@ -21,17 +22,29 @@ import (
 // services.
 func (s *source) followsMismatch(st *state.State, at time.Time) bool {
 	v, _ := st.Volume(s.name)
-	isRestored := s.isRestored(v) && !v.GetChoice().GetFailover()
 	isNew := at.Sub(s.copy.GetCreatedAt().AsTime()).Abs() < followUpAge
-	return isRestored && isNew && v.GetRestore().GetMismatch() != ""
+	return s.isFromBackup(v) && isNew && v.GetRestore().GetMismatch() != ""
 }
 
-// hasRestoredData reports whether a backup is the first one after a mismatched restore. A user's backup does not count,
-// because it confirms that the current services work with the data.
+// isFromBackup is like isRestored, but is false once a failover has replaced the restored data.
+func (s *source) isFromBackup(v *clusterpb.Volume) bool {
+	return s.isRestored(v) && !v.GetChoice().GetFailover()
+}
+
+// hasRestoredData reports whether a backup is the first one after a restore, and no services describe its data: they do
+// not match it, or there are none. A user's backup confirms that the current services work with the data.
 func (s *source) hasRestoredData(st *state.State, why occasion) bool {
+	v, _ := st.Volume(s.name)
 	last := s.series(st).GetStatus().GetLastSuccess()
-	isFirst := last == nil || last.GetInterim()
-	return isFirst && !why.manual && s.followsMismatch(st, time.Now())
+	if isFirst := last == nil || last.GetInterim(); !isFirst || !s.isFromBackup(v) {
+		return false
+	}
+	return s.lacksServices(st) || !why.manual && s.followsMismatch(st, time.Now())
+}
+
+// lacksServices reports whether a backup of the copy would have neither services nor a definition.
+func (s *source) lacksServices(st *state.State) bool {
+	return application.HasNoServices(lastRecord(st, application.Of(st, s.group...).Record(), []*source{s}, s.name))
 }
 
 // restoredRecord returns the record of the services that ran on a copy's restored data. It is nil if the current services
@@ -45,7 +58,8 @@ func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *sour
 	}
 	recorded := application.LastWithServices(list, list[i])
 	isRecorded := len(recorded.GetApplication()) > 0 && !application.HadNoServices(recorded)
-	if !isRecorded || application.Of(st, m.group...).Mismatch(recorded) == "" {
+	isCurrent := !m.lacksServices(st) && application.Of(st, m.group...).Mismatch(recorded) == ""
+	if !isRecorded || isCurrent {
 		return nil, nil //nolint:nilnil // a nil map is an empty record
 	}
 	if recorded, err = s.nodes.Read(ctx, m.node, repo, recorded.GetId()); recorded == nil {

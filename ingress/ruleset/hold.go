@@ -57,7 +57,7 @@ func supportedExprs(r Rule) ([]expr.Any, error) {
 	return []expr.Any{queue}, err
 }
 
-// isSubstitute reports whether supportedExprs can have written the rule have in place of want. It does not ask which
+// isSubstitute reports whether supportedExprs can have written the rule have in place of want. It does not probe which
 // substitute this kernel needs, because that takes a transaction, and [Diff] is pure.
 func isSubstitute(have, want Rule) bool {
 	return usesQueue(want) && (have.outline == "rule target(NFQUEUE)" || have.outline == "rule counter")

@@ -51,9 +51,9 @@ var twinActions = []action{
 	{"scale the twins", 2, canDeploy, withTwins((*operator).scaleTwins)},
 	{"rotate the twins' secret", 2, canDeploy, withTwins((*operator).rotateTwinSecret)},
 	{"roll the twins back", 4, canRollTwinsBack, withTwins((*operator).rollTwinsBack)},
-	{"override a held rollout", 2, canDeploy, withWarmTwins(override("LISTEN_7000=never", "pause", statusTimedOut))},
-	{"override a paused rollout", 2, canDeploy, withWarmTwins(override("STATUS=500", "pause", statusPaused))},
-	{"override an automatic rollback", 2, canDeploy, withWarmTwins(override("STATUS=500", "rollback", statusRolledBack))},
+	{"override a held rollout", 2, canDeploy, withTwins(override("LISTEN_7000=never", "pause", statusTimedOut))},
+	{"override a paused rollout", 2, canDeploy, withTwins(override("STATUS=500", "pause", statusPaused))},
+	{"override an automatic rollback", 2, canDeploy, withTwins(override("STATUS=500", "rollback", statusRolledBack))},
 	{"reuse the name of the twins' removed secret", 2, canDeploy, withTwins((*operator).reuseTwinSecretName)},
 }
 
@@ -81,6 +81,8 @@ func withTwins(do func(*operator)) func(*operator) {
 		if !o.twins.exist {
 			o.createTwins()
 		}
+		// An earlier fault may have restarted a twin. Its slow start would count as downtime, and as errors of the old version.
+		o.await(o.checkTwinsAreWarm)
 		ctx, cancel := context.WithCancel(o.ctx)
 		var visitor sync.WaitGroup
 		visitor.Go(func() { o.visitTwins(ctx) })
@@ -90,17 +92,6 @@ func withTwins(do func(*operator)) func(*operator) {
 		o.await(o.checkFindings) // only successful requests end a finding about errors
 		cancel()
 		visitor.Wait()
-	}
-}
-
-// withWarmTwins is like withTwins, but lets a slow start from an earlier fault end first. The traffic check stops a bad
-// version only if it is worse than the previous one.
-func withWarmTwins(do func(*operator)) func(*operator) {
-	return func(o *operator) {
-		if o.twins.exist {
-			o.await(o.checkTwinsAreWarm)
-		}
-		withTwins(do)(o)
 	}
 }
 
@@ -303,6 +294,9 @@ func override(setting, onFailure string, status int) func(*operator) {
 			o.must("service wait -q %s", unguarded)
 		}
 		o.await(func() error { return o.checkRollout(guarded, setting) })
+		if !failsEveryRequest { // the guarded twin's tasks are younger, and may still be in a slow start
+			o.await(o.checkTwinsAreWarm)
+		}
 		variable, _, _ := strings.Cut(setting, "=")
 		o.twins.canRollBack, o.interrupted = false, false
 		fix := "service update --update-failure-action pause --env-rm " + variable

@@ -154,7 +154,8 @@ func (o *owner) recoverCluster(status backupStatus) {
 	}
 	o.addNodes()
 	for _, c := range claims {
-		if o.lists("service", c.app.name+"_db") {
+		// A stopped stack comes back if its removal is newer than the cluster's backup. Only the restore can warn of it.
+		if o.lists("service", c.app.name+"_db") && c.app.state == deployed {
 			o.awaitStart(c, errNotDone)
 			o.expectWarning(c.app, status.of(c.app).notes)
 		}

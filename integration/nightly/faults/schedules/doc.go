@@ -34,7 +34,7 @@
 //     also holds for the loss of one node, and for a restore, a copy or a removed stack in a running cluster.
 //  2. The recovered application can log in, and is not older than the schema, at the latest after the command that the
 //     restore has printed. "stack rollback" undoes that command. Before the loss of all nodes, the status has announced
-//     the mismatch. A standby has no definition, so a failover only has to warn.
+//     the mismatch of a deployed stack. A standby has no definition, so a failover only has to warn.
 //  3. No restore chooses data that has failed its test, unless the owner names that backup.
 //  4. Each restore prints an undo, which brings back every row.
 //  5. After a successful backup or setup, the status gives a promise, unless the data was damaged.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/volume/project"
+	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/raftstore/state"
 )
 
@@ -47,18 +48,57 @@ func TestStackThatWasStoppedBeforeItsLastBackupComesBack(t *testing.T) {
 }
 
 func TestRestoreOfAStoppedStacksVolumesKeepsItsDefinition(t *testing.T) {
+	for name, rotates := range map[string]bool{"one key": false, "after a new key": true} {
+		t.Run(name, func(t *testing.T) {
+			withShop(t, func(o *restoreOperator) {
+				o.deployShop("shop", "second")
+				o.backUpShop("shop", "orders")
+				o.backUpWithoutServices()
+				if rotates {
+					o.muster("swarm backup schedule rotate-key", 0, "Backed up volume shop_data")
+				}
+				o.do("backup restore -y shop_data", "backup restore -y shop_log")
+				time.Sleep(time.Minute)
+				o.backUpShop("shop", "last")
+				o.do("volume backups create shop_log")
+				o.removeShop("shop")
+				o.do("backup restore -y shop")
+				o.expectPassword("shop", "second")
+				o.expectContent("w1", "last", volumesOfShop("shop")...)
+			})
+		})
+	}
+}
+
+func TestUndoneRestoreOfAStoppedStackLeavesNoOlderDefinition(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
+		first := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))[0]
 		o.deployShop("shop", "second")
-		o.backUpShop("shop", "orders")
 		o.backUpWithoutServices()
-		o.do("backup restore -y shop_data", "backup restore -y shop_log")
-		time.Sleep(time.Minute)
-		o.backUpShop("shop", "last")
-		o.do("volume backups create shop_log")
+		o.runPrinted(o.output("backup restore -y shop_data "+first, 0, ""), `backup restore \S+ before-restore\S+`)
+		o.backUpLater("shop_data")
 		o.removeShop("shop")
 		o.do("backup restore -y shop")
-		o.expectPassword("shop", "second")
-		o.expectContent("w1", "last", volumesOfShop("shop")...)
+		o.expectContent("w1", "last", "shop_data")
+		if o.password("shop") == "first" {
+			o.T().Error("the newer data runs with the password of the undone restore")
+		}
+	})
+}
+
+func TestOlderDefinitionOfAStoppedStackHidesNoLaterVolume(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
+		first := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))[0]
+		o.do("service create -q --name later --constraint node.hostname==w1 --mount source=shop_later,target=/d,volume-label=" + stack.Label + "=shop nginx")
+		o.fill("w1", "orders", "shop_later")
+		o.do("volume backups create shop_later", "service rm later", "stack rm shop")
+		time.Sleep(time.Minute)
+		o.do("backup restore -y shop_data " + first)
+		time.Sleep(time.Minute)
+		o.do("volume rm shop_data shop_log shop_files shop_later")
+		time.Sleep(time.Minute)
+		o.do("backup restore -y shop")
+		o.expectContent("w1", "orders", "shop_later")
 	})
 }
 

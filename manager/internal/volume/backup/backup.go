@@ -159,7 +159,7 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 	for _, m := range members {
 		repo, err := s.open(ctx, st, m)
 		if err == nil && m.hasRestoredData(st, why) {
-			restored[m.name], err = s.restoredRecord(ctx, st, m, repo)
+			restored[m.name], err = s.restoredRecord(ctx, st, m)
 		}
 		if err != nil {
 			t[m.name] = failure(m.name, err)

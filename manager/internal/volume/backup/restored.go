@@ -2,54 +2,69 @@ package backup
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
-	"github.com/muster/muster/internal/volume/repokey"
+	"google.golang.org/protobuf/proto"
+
 	"github.com/muster/muster/internal/wait"
 	"github.com/muster/muster/manager/internal/job"
 	"github.com/muster/muster/manager/internal/volume/application"
 	"github.com/muster/muster/manager/internal/volume/definition"
-	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/manager/internal/volume/repository"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/volume"
 	"github.com/muster/muster/raftstore/state"
 )
 
-// followsMismatch reports whether a time is shortly after a restore has filled a copy with data that did not match its
-// services.
-func (s *source) followsMismatch(st *state.State, at time.Time) bool {
+// followsRestore reports whether a time is shortly after a restore has filled a copy.
+func (s *source) followsRestore(st *state.State, at time.Time) bool {
 	v, _ := st.Volume(s.name)
+	isRestored := s.isRestored(v) && !v.GetChoice().GetFailover()
 	isNew := at.Sub(s.copy.GetCreatedAt().AsTime()).Abs() < followUpAge
-	return s.isFromBackup(v) && isNew && v.GetRestore().GetMismatch() != ""
+	return isRestored && isNew
 }
 
-// isFromBackup is like isRestored, but is false once a failover has replaced the restored data.
-func (s *source) isFromBackup(v *clusterpb.Volume) bool {
-	return s.isRestored(v) && !v.GetChoice().GetFailover()
+// followsMismatch is like followsRestore, for data that did not match its services.
+func (s *source) followsMismatch(st *state.State, at time.Time) bool {
+	v, _ := st.Volume(s.name)
+	return s.followsRestore(st, at) && v.GetRestore().GetMismatch() != ""
 }
 
 // hasRestoredData reports whether a backup is the first one after a restore, and no services describe its data: they do
 // not match it, or there are none. A user's backup confirms that the current services work with the data.
 func (s *source) hasRestoredData(st *state.State, why occasion) bool {
-	v, _ := st.Volume(s.name)
-	last := s.series(st).GetStatus().GetLastSuccess()
-	if isFirst := last == nil || last.GetInterim(); !isFirst || !s.isFromBackup(v) {
+	last, now := s.series(st).GetStatus().GetLastSuccess(), time.Now()
+	if isFirst := last == nil || last.GetInterim(); !isFirst || !s.followsRestore(st, now) {
 		return false
 	}
-	return s.lacksServices(st) || !why.manual && s.followsMismatch(st, time.Now())
+	if s.hasNoServices(st) {
+		return s.isUnchangedSinceChoice(st)
+	}
+	return !why.manual && s.followsMismatch(st, now)
 }
 
-// lacksServices reports whether a backup of the copy would have neither services nor a definition.
-func (s *source) lacksServices(st *state.State) bool {
+// hasNoServices reports whether a backup of the copy would have neither services nor a definition.
+func (s *source) hasNoServices(st *state.State) bool {
 	return application.HasNoServices(lastRecord(st, application.Of(st, s.group...).Record(), []*source{s}, s.name))
+}
+
+// isUnchangedSinceChoice reports whether the volume's last choice has kept the copy, and nothing has written to it since.
+// The undo of an idle volume's restore creates another copy, but leaves the record of that restore.
+func (s *source) isUnchangedSinceChoice(st *state.State) bool {
+	v, _ := st.Volume(s.name)
+	kept, current := v.GetChoice().GetKept(), volume.On(s.node, s.name)
+	return volume.IsCopy(current, kept) && proto.Equal(current.GetUsedAt(), kept.GetUsedAt())
 }
 
 // restoredRecord returns the record of the services that ran on a copy's restored data. It is nil if the current services
 // match those, or if the repository has no such record.
-func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *source, repo *nodepb.Repository) (map[string]string, error) {
+func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *source) (map[string]string, error) {
+	repo, err := repository.Of(st, destination(st), m.name) // with the backups of former keys
+	if err != nil {
+		return nil, err
+	}
 	v, _ := st.Volume(m.name)
 	list, err := s.list(ctx, m.node, repo)
 	i := slices.IndexFunc(list, func(b *nodepb.RepositoryBackup) bool { return b.GetId() == v.GetRestore().GetBackupId() })
@@ -58,14 +73,14 @@ func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *sour
 	}
 	recorded := application.LastWithServices(list, list[i])
 	isRecorded := len(recorded.GetApplication()) > 0 && !application.HadNoServices(recorded)
-	isCurrent := !m.lacksServices(st) && application.Of(st, m.group...).Mismatch(recorded) == ""
+	isCurrent := !m.hasNoServices(st) && application.Of(st, m.group...).Mismatch(recorded) == ""
 	if !isRecorded || isCurrent {
 		return nil, nil //nolint:nilnil // a nil map is an empty record
 	}
 	if recorded, err = s.nodes.Read(ctx, m.node, repo, recorded.GetId()); recorded == nil {
 		return nil, asPrecondition(err)
 	}
-	return withCurrentVolumes(recorded.GetApplication(), st, m.name), nil
+	return definition.WithCurrentVolumes(recorded.GetApplication(), st, m.name), nil
 }
 
 // coverRepairs returns the job that backs up the cluster after each change of an application whose newest backup may have
@@ -85,17 +100,4 @@ func (s *Scheduler) coverRepairs(inv *inventory) []job.Job {
 		Queue: "cover", Version: strconv.FormatUint(index, 10), Retry: wait.Exact(time.Minute, time.Hour),
 		Run: func(ctx context.Context) error { return s.cfg.Cluster.Cover(ctx, index) },
 	}}
-}
-
-// withCurrentVolumes adds the stack's volumes to an older record. The restore of a stack skips those that its newest
-// backup does not list.
-func withCurrentVolumes(older map[string]string, st *state.State, name string) map[string]string {
-	record := make(map[string]string)
-	maps.Copy(record, older)
-	for key, value := range definition.AddTo(map[string]string{}, st, name) {
-		if strings.HasPrefix(key, repokey.VolumeEntry) {
-			record[key] = value
-		}
-	}
-	return record
 }

@@ -45,8 +45,7 @@ func AddTo(record map[string]string, st *state.State, name string) map[string]st
 	}
 	record = maps.Clone(record)
 	for _, v := range d.GetObjects().GetVolumes() {
-		policy, _ := proto.Marshal(v.GetPolicy()) // it was stored in that encoding
-		record[repokey.VolumeEntry+v.GetSpec().GetName()] = base64.RawURLEncoding.EncodeToString(policy)
+		record[repokey.VolumeEntry+v.GetSpec().GetName()] = encodePolicy(v.GetPolicy())
 	}
 	own := d.GetObjects().GetFiles()
 	d.Objects.Files = slices.Concat(own, externalSecrets(st, d.Stack()))
@@ -58,6 +57,31 @@ func AddTo(record map[string]string, st *state.State, name string) map[string]st
 		}
 	}
 	return record
+}
+
+// WithCurrentVolumes returns a copy of an older record, with the volumes of the stack that owns a volume. The restore of
+// a stack skips the volumes that its newest backup does not list.
+func WithCurrentVolumes(older map[string]string, st *state.State, name string) map[string]string {
+	record := make(map[string]string)
+	maps.Copy(record, older)
+	owner := stack.Of(volumeapi.Named(st, name).GetSpec())
+	if d, isRunning := Running(st, owner); isRunning {
+		for _, v := range d.GetObjects().GetVolumes() {
+			record[repokey.VolumeEntry+v.GetSpec().GetName()] = encodePolicy(v.GetPolicy())
+		}
+		return record
+	}
+	for _, other := range volumeapi.Names(st, func(s *clusterpb.VolumeSpec) bool { return owner != "" && stack.Of(s) == owner }) {
+		if _, isListed := record[repokey.VolumeEntry+other]; !isListed {
+			record[repokey.VolumeEntry+other] = encodePolicy(volumeapi.Named(st, other).GetPolicy())
+		}
+	}
+	return record
+}
+
+func encodePolicy(policy *clusterpb.VolumePolicy) string {
+	encoded, _ := proto.Marshal(policy) // it was stored in that encoding
+	return base64.RawURLEncoding.EncodeToString(encoded)
 }
 
 // PolicyOf returns the policy that a volume had at a backup, without its availability. It returns nil for the default.

@@ -1,5 +1,7 @@
 // Disable the post-quantum key exchange, because it takes most of a handshake's time under the race detector.
+// Prefer X25519 to the much slower P-384, which would be next.
 //go:debug tlsmlkem=0
+//go:debug tlsdemote256ecc=0
 
 package schedules
 

@@ -72,10 +72,11 @@ func TestRestoreOfAStoppedStacksVolumesKeepsItsDefinition(t *testing.T) {
 
 func TestUndoneRestoreOfAStoppedStackLeavesNoOlderDefinition(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
-		first := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))[0]
 		o.deployShop("shop", "second")
-		o.backUpWithoutServices()
-		o.runPrinted(o.output("backup restore -y shop_data "+first, 0, ""), `backup restore \S+ before-restore\S+`)
+		o.do("stack rm shop")
+		time.Sleep(time.Minute)
+		o.fill("w1", "last", "shop_data")
+		o.runPrinted(o.output("backup restore -y shop_data", 0, ""), `backup restore \S+ before-restore\S+`)
 		o.backUpLater("shop_data")
 		o.removeShop("shop")
 		o.do("backup restore -y shop")
@@ -86,16 +87,30 @@ func TestUndoneRestoreOfAStoppedStackLeavesNoOlderDefinition(t *testing.T) {
 	})
 }
 
-func TestOlderDefinitionOfAStoppedStackHidesNoLaterVolume(t *testing.T) {
+func TestOlderBackupOfOneVolumeDoesNotDefineAStoppedStack(t *testing.T) {
 	withShop(t, func(o *restoreOperator) {
 		first := strings.Fields(o.muster("volume backups ls -q shop_data", 0, ""))[0]
+		o.deployShop("shop", "second")
+		o.backUpWithoutServices()
+		o.do("backup restore -y shop_data " + first)
+		time.Sleep(time.Minute)
+		o.removeShop("shop")
+		o.do("backup restore -y shop")
+		if o.password("shop") == "first" {
+			o.T().Error("the newer data of shop_files runs with the older definition")
+		}
+	})
+}
+
+func TestRestoredDefinitionOfAStoppedStackHidesNoLaterVolume(t *testing.T) {
+	withShop(t, func(o *restoreOperator) {
 		o.do("service create -q --name later --constraint node.hostname==w1 --mount source=shop_later,target=/d,volume-label=" + stack.Label + "=shop nginx")
 		o.fill("w1", "orders", "shop_later")
 		o.do("volume backups create shop_later", "service rm later", "stack rm shop")
 		time.Sleep(time.Minute)
-		o.do("backup restore -y shop_data " + first)
+		o.do("volume rm shop_later", "backup restore -y shop_data")
 		time.Sleep(time.Minute)
-		o.do("volume rm shop_data shop_log shop_files shop_later")
+		o.do("volume rm shop_data shop_log shop_files")
 		time.Sleep(time.Minute)
 		o.do("backup restore -y shop")
 		o.expectContent("w1", "orders", "shop_later")

@@ -59,13 +59,17 @@ func (s *source) isUnchangedSinceChoice(st *state.State) bool {
 }
 
 // restoredRecord returns the record of the services that ran on a copy's restored data. It is nil if the current services
-// match those, or if the repository has no such record.
+// match those, or if the repository has no such record. Without services, it is also nil if the repository has a later
+// record, because the stack's other volumes may still have the data of that one.
 func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *source) (map[string]string, error) {
+	v, _ := st.Volume(m.name)
+	if isFromElsewhere := v.GetRestore().GetFromSnapshot() || v.GetRestore().GetSource() != m.name; isFromElsewhere {
+		return nil, nil //nolint:nilnil // a nil map is an empty record
+	}
 	repo, err := repository.Of(st, destination(st), m.name) // with the backups of former keys
 	if err != nil {
 		return nil, err
 	}
-	v, _ := st.Volume(m.name)
 	list, err := s.list(ctx, m.node, repo)
 	i := slices.IndexFunc(list, func(b *nodepb.RepositoryBackup) bool { return b.GetId() == v.GetRestore().GetBackupId() })
 	if i < 0 {
@@ -73,8 +77,12 @@ func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *sour
 	}
 	recorded := application.LastWithServices(list, list[i])
 	isRecorded := len(recorded.GetApplication()) > 0 && !application.HadNoServices(recorded)
-	isCurrent := !m.hasNoServices(st) && application.Of(st, m.group...).Mismatch(recorded) == ""
-	if !isRecorded || isCurrent {
+	isNeeded := application.Of(st, m.group...).Mismatch(recorded) != ""
+	if m.hasNoServices(st) {
+		hadServices := func(b *nodepb.RepositoryBackup) bool { return !application.HadNoServices(b) }
+		isNeeded = !slices.ContainsFunc(list[i+1:], hadServices)
+	}
+	if !isRecorded || !isNeeded {
 		return nil, nil //nolint:nilnil // a nil map is an empty record
 	}
 	if recorded, err = s.nodes.Read(ctx, m.node, repo, recorded.GetId()); recorded == nil {

@@ -60,7 +60,7 @@ func AddTo(record map[string]string, st *state.State, name string) map[string]st
 }
 
 // WithCurrentVolumes returns a copy of an older record, with the volumes of the stack that owns a volume. The restore of
-// a stack skips the volumes that its newest backup does not list.
+// a stack skips the volumes that its newest backup does not list. Without services, each volume with backups counts.
 func WithCurrentVolumes(older map[string]string, st *state.State, name string) map[string]string {
 	record := make(map[string]string)
 	maps.Copy(record, older)
@@ -71,9 +71,11 @@ func WithCurrentVolumes(older map[string]string, st *state.State, name string) m
 		}
 		return record
 	}
-	for _, other := range volumeapi.Names(st, func(s *clusterpb.VolumeSpec) bool { return owner != "" && stack.Of(s) == owner }) {
-		if _, isListed := record[repokey.VolumeEntry+other]; !isListed {
-			record[repokey.VolumeEntry+other] = encodePolicy(volumeapi.Named(st, other).GetPolicy())
+	isOwned := func(s *clusterpb.BackupSeries) bool { return owner != "" && stack.Of(s) == owner }
+	for set := range state.BackupSets(st) {
+		entry := repokey.VolumeEntry + set.GetName()
+		if _, isListed := record[entry]; !isListed && slices.ContainsFunc(set.GetSeries(), isOwned) {
+			record[entry] = encodePolicy(volumeapi.Named(st, set.GetName()).GetPolicy())
 		}
 	}
 	return record

@@ -140,6 +140,11 @@ func (o *owner) recoverCluster(status backupStatus) {
 			claims = append(claims, c)
 		}
 	}
+	if !status["cluster state"].clusterLoss.isGiven() { // an earlier backup of the cluster may not list a removed stack's volume
+		for _, a := range o.inState(absent) {
+			a.lastPromise = promise{}
+		}
+	}
 	time.Sleep(time.Minute)
 	first := o.rent()
 	out := o.muster("backup restore --yes %s %s", o.keyOption, o.bucket)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
@@ -68,8 +69,17 @@ func (tx *tx) recordVerdict(old, svc *clusterpb.Service, next *raftpb.PutService
 		svc.RejectedDigests = rejectedDigestsAfter(old, next, isFaulty)
 	}
 	if hasSnapshots(old) {
-		svc.HeldSnapshots = heldSnapshotsAfter(old, next, started || isFaulty, judgesRuns)
+		svc.HeldSnapshots = heldSnapshotsAfter(old, next, started || isFaulty || tx.mayBeStarting(old), judgesRuns)
 	}
+}
+
+// mayBeStarting reports whether a node may have started a service's current version without having reported it yet, as
+// during an election.
+func (tx *tx) mayBeStarting(svc *clusterpb.Service) bool {
+	tasks := slices.DeleteFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), func(t *clusterpb.Task) bool {
+		return t.GetSpecVersion() != svc.GetSpecVersion() || t.GetStatus().GetErr() != ""
+	})
+	return feature.OrderedDeploys.In(tx.cluster.one()) && order.IsAtWork(slices.Values(tasks), tx.nodes.get)
 }
 
 func hasSnapshots(svc *clusterpb.Service) bool {
@@ -90,7 +100,7 @@ func rejectedDigestsAfter(old *clusterpb.Service, next *raftpb.PutService, isFau
 
 // heldSnapshotsAfter returns Service.held_snapshots after a change of the spec. The snapshot from before the current
 // version also counts if the change replaces a failed update with a third digest, or a failed job. It counts only if that
-// version has started. Before state format 6, runs do not count, and the last record stands for that snapshot.
+// version may have started. Before state format 6, runs do not count, and the last record stands for that snapshot.
 func heldSnapshotsAfter(old *clusterpb.Service, next *raftpb.PutService, started, judgesRuns bool) []string {
 	held := slices.Clone(old.GetHeldSnapshots())
 	history := append([]*clusterpb.SpecRecord{{Snapshot: old.GetInitialSnapshot()}}, old.GetHistory()...)

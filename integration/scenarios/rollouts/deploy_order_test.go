@@ -405,3 +405,21 @@ func TestJobThatHasWaitedGetsACurrentSnapshot(t *testing.T) {
 		})
 	}
 }
+
+// The leader's view is behind the node's, so a task that is still preparing may have started.
+func TestRollbackKeepsTheSnapshotOfAJobThatMayHaveStarted(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		file := func(code int) string {
+			return strings.Replace(application{code: code}.String(), `restart: "no",`, `restart: "no", x-muster: {snapshot_before: [data]},`, 1)
+		}
+		s.Run(file(1), deployShop, 0, "")
+		s.push(2, executortest.Behaviour{PrepareDelay: time.Minute}, works, works)
+		time.Sleep(time.Minute)
+		snapshot := "before-job.shop_migrate." + time.Now().UTC().Format("20060102-1504")
+		s.Run(file(2), deployShop+" --detach", 0, "")
+		time.Sleep(2 * time.Second)
+		s.Run("", "stack rollback -q shop", 0, "backup restore shop_data "+snapshot)
+		time.Sleep(2 * time.Minute)
+		s.Run("", "volume snapshot ls shop_data", 0, snapshot)
+	})
+}

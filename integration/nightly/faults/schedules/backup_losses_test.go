@@ -196,6 +196,7 @@ func (o *owner) checkRecovered(c claim, restore string) {
 // startOver creates a new cluster, because the destination has no backup of the old one.
 func (o *owner) startOver() {
 	o.reach(clusterGone)
+	o.bucket += "-new" // a restore from a destination of two clusters needs the name of a file
 	for _, a := range o.apps {
 		a.state, a.lastPromise = absent, promise{}
 	}

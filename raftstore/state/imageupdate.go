@@ -10,6 +10,7 @@ import (
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/spec"
 )
 
 // maxReverted limits Service.rejected_digests and Service.held_snapshots.
@@ -73,13 +74,16 @@ func (tx *tx) recordVerdict(old, svc *clusterpb.Service, next *raftpb.PutService
 	}
 }
 
-// mayBeStarting reports whether a node may have started a service's current version without having reported it yet, as
-// during an election.
+// mayBeStarting reports whether a node may have started a job's current version without having reported it yet, as during
+// an election. Other services do not count, because each slow pull that exceeds the progress deadline would add a hold.
 func (tx *tx) mayBeStarting(svc *clusterpb.Service) bool {
+	if !spec.IsJob(svc.GetSpec()) || !feature.OrderedDeploys.In(tx.cluster.one()) {
+		return false
+	}
 	tasks := slices.DeleteFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), func(t *clusterpb.Task) bool {
-		return t.GetSpecVersion() != svc.GetSpecVersion() || t.GetStatus().GetErr() != ""
+		return t.GetSpecVersion() != svc.GetSpecVersion()
 	})
-	return feature.OrderedDeploys.In(tx.cluster.one()) && order.IsAtWork(slices.Values(tasks), tx.nodes.get)
+	return order.IsAtWork(slices.Values(tasks), tx.nodes.get)
 }
 
 func hasSnapshots(svc *clusterpb.Service) bool {

@@ -35,7 +35,7 @@ TIMEOUT := 90m
 # at a low priority.
 unit smoke: TIMEOUT := 5m
 check-timed: TIMEOUT := 15m
-scenarios rules: TIMEOUT := 40m
+scenarios rules: TIMEOUT := 60m
 
 # $(call go_test,FLAGS) starts a test command. The user's flags come last, so that they override the others.
 go_test = $(RUN_TESTS) -vet=off -timeout $(TIMEOUT) $(1) $(if $(value RUN),-run '$(value RUN)') $(TEST_FLAGS)

@@ -158,8 +158,8 @@ func (s *Scheduler) sendVolumes(ctx context.Context, st *state.State, n *cluster
 	restored := make(map[string]map[string]string)
 	for _, m := range members {
 		repo, err := s.open(ctx, st, m)
-		if err == nil && m.hasRestoredData(st, why) {
-			restored[m.name], err = s.restoredRecord(ctx, st, m)
+		if err == nil {
+			restored[m.name], err = s.restoredRecord(ctx, st, m, why)
 		}
 		if err != nil {
 			t[m.name] = failure(m.name, err)

@@ -32,22 +32,36 @@ func (s *source) followsMismatch(st *state.State, at time.Time) bool {
 	return s.followsRestore(st, at) && v.GetRestore().GetMismatch() != ""
 }
 
-// hasRestoredData reports whether a backup is the first one after a restore, and no services describe its data: they do
-// not match it, or there are none. A user's backup confirms that the current services work with the data.
-func (s *source) hasRestoredData(st *state.State, why occasion) bool {
+// restoredData is the reason why no current services describe the data of the first backup after a restore.
+type restoredData int
+
+const (
+	// described means that there is no such reason, or no such backup.
+	described restoredData = iota
+	mismatched
+	withoutServices
+)
+
+// restoredData classifies the next backup of a copy. A user's backup confirms that the current services work with the data.
+func (s *source) restoredData(st *state.State, why occasion) restoredData {
 	last, now := s.series(st).GetStatus().GetLastSuccess(), time.Now()
 	if isFirst := last == nil || last.GetInterim(); !isFirst || !s.followsRestore(st, now) {
-		return false
+		return described
 	}
-	if s.hasNoServices(st) {
-		return s.isUnchangedSinceChoice(st)
+	isIdle := s.hasNoServices(st)
+	switch {
+	case isIdle && s.isUnchangedSinceChoice(st):
+		return withoutServices
+	case !isIdle && !why.manual && s.followsMismatch(st, now):
+		return mismatched
 	}
-	return !why.manual && s.followsMismatch(st, now)
+	return described
 }
 
 // hasNoServices reports whether a backup of the copy would have neither services nor a definition.
 func (s *source) hasNoServices(st *state.State) bool {
-	return application.HasNoServices(lastRecord(st, application.Of(st, s.group...).Record(), []*source{s}, s.name))
+	current := application.Of(st, s.group...).Record()
+	return application.HasNoServices(current) && application.HasNoServices(lastRecord(st, current, []*source{s}, s.name))
 }
 
 // isUnchangedSinceChoice reports whether the volume's last choice has kept the copy, and nothing has written to it since.
@@ -61,9 +75,11 @@ func (s *source) isUnchangedSinceChoice(st *state.State) bool {
 // restoredRecord returns the record of the services that ran on a copy's restored data. It is nil if the current services
 // match those, or if the repository has no such record. Without services, it is also nil if the repository has a later
 // record, because the stack's other volumes may still have the data of that one.
-func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *source) (map[string]string, error) {
+func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *source, why occasion) (map[string]string, error) {
 	v, _ := st.Volume(m.name)
-	if isFromElsewhere := v.GetRestore().GetFromSnapshot() || v.GetRestore().GetSource() != m.name; isFromElsewhere {
+	data := m.restoredData(st, why)
+	isFromElsewhere := v.GetRestore().GetFromSnapshot() || v.GetRestore().GetSource() != m.name
+	if data == described || isFromElsewhere {
 		return nil, nil //nolint:nilnil // a nil map is an empty record
 	}
 	repo, err := repository.Of(st, destination(st), m.name) // with the backups of former keys
@@ -78,7 +94,7 @@ func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *sour
 	recorded := application.LastWithServices(list, list[i])
 	isRecorded := len(recorded.GetApplication()) > 0 && !application.HadNoServices(recorded)
 	isNeeded := application.Of(st, m.group...).Mismatch(recorded) != ""
-	if m.hasNoServices(st) {
+	if data == withoutServices {
 		hadServices := func(b *nodepb.RepositoryBackup) bool { return !application.HadNoServices(b) }
 		isNeeded = !slices.ContainsFunc(list[i+1:], hadServices)
 	}

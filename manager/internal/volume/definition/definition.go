@@ -44,9 +44,7 @@ func AddTo(record map[string]string, st *state.State, name string) map[string]st
 		return record
 	}
 	record = maps.Clone(record)
-	for _, v := range d.GetObjects().GetVolumes() {
-		record[repokey.VolumeEntry+v.GetSpec().GetName()] = encodePolicy(v.GetPolicy())
-	}
+	d.addVolumesTo(record)
 	own := d.GetObjects().GetFiles()
 	d.Objects.Files = slices.Concat(own, externalSecrets(st, d.Stack()))
 	for _, shrink := range []func(){func() {}, func() { d.Source = nil }, func() { d.Objects.Files = own }} {
@@ -66,9 +64,7 @@ func WithCurrentVolumes(older map[string]string, st *state.State, name string) m
 	maps.Copy(record, older)
 	owner := stack.Of(volumeapi.Named(st, name).GetSpec())
 	if d, isRunning := Running(st, owner); isRunning {
-		for _, v := range d.GetObjects().GetVolumes() {
-			record[repokey.VolumeEntry+v.GetSpec().GetName()] = encodePolicy(v.GetPolicy())
-		}
+		d.addVolumesTo(record)
 		return record
 	}
 	isOwned := func(s *clusterpb.BackupSeries) bool { return owner != "" && stack.Of(s) == owner }
@@ -79,6 +75,12 @@ func WithCurrentVolumes(older map[string]string, st *state.State, name string) m
 		}
 	}
 	return record
+}
+
+func (d Definition) addVolumesTo(record map[string]string) {
+	for _, v := range d.GetObjects().GetVolumes() {
+		record[repokey.VolumeEntry+v.GetSpec().GetName()] = encodePolicy(v.GetPolicy())
+	}
 }
 
 func encodePolicy(policy *clusterpb.VolumePolicy) string {

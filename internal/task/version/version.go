@@ -30,6 +30,11 @@ func Same(a, b *clusterpb.SpecRecord) bool {
 		spec.SamePorts(rollout.Ports(a), rollout.Ports(b)) && file.Same(a.GetFiles(), b.GetFiles())
 }
 
+// OfTask returns the parts of a task that [Same] compares.
+func OfTask(t *clusterpb.Task) *clusterpb.SpecRecord {
+	return &clusterpb.SpecRecord{Spec: &clusterpb.ServiceSpec{Task: t.GetSpec()}, Images: t.GetImages(), Files: t.GetFiles(), Ports: t.GetPorts()}
+}
+
 // isRestartedTemplate reports whether the task specs of a Kubernetes workload differ only in the template hash. That is
 // the effect of "kubectl rollout restart", and of any other annotation that the pods cannot read.
 func isRestartedTemplate(a, b *clusterpb.ServiceSpec) bool {

@@ -76,7 +76,7 @@ func describeTasks(p *controlpb.RevisionProgress, st *state.State, svc *clusterp
 		if !hasStarted || !lifecycle.Wanted(t) {
 			continue
 		}
-		own := &clusterpb.SpecRecord{Spec: &clusterpb.ServiceSpec{Task: t.GetSpec()}, Images: t.GetImages(), Files: t.GetFiles(), Ports: t.GetPorts()}
+		own := version.OfTask(t)
 		if isComplete || version.Same(own, target) {
 			p.NewTasks++
 		} else {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/muster/muster/internal/task/listening"
+	"github.com/muster/muster/internal/task/version"
 	"github.com/muster/muster/manager/internal/takeover"
 	"github.com/muster/muster/manager/orchestrator/slot"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
@@ -19,20 +20,24 @@ const maxHoldDown = time.Minute
 // deduplicate keeps the best task of each version and removes the duplicates. Duplicates exist after a down node has
 // returned, after a canceled drain, or after a proposal that was applied although it seemed to fail.
 func (p planner) deduplicate(tasks []*clusterpb.Task) (kept []*clusterpb.Task, changes []*raftpb.Change) {
-	best := make(map[uint64]*clusterpb.Task)
-	for _, t := range slices.Backward(tasks) { // the oldest wins a tie
-		if have, ok := best[p.version(t)]; !ok || compareProgress(t, have) > 0 {
-			best[p.version(t)] = t
-		}
-	}
 	for _, t := range tasks {
-		if winner := best[p.version(t)]; t == winner || p.isStillNeeded(t, winner) {
+		if winner := p.bestDuplicate(t, tasks); t == winner || p.isStillNeeded(t, winner) {
 			kept = append(kept, t)
 		} else {
 			changes = append(changes, slot.Desire(t, lifecycle.Remove, "another task has its slot"))
 		}
 	}
 	return kept, changes
+}
+
+// bestDuplicate returns the best of the tasks with t's version. The oldest wins a tie.
+func (p planner) bestDuplicate(t *clusterpb.Task, tasks []*clusterpb.Task) (best *clusterpb.Task) {
+	for _, other := range slices.Backward(tasks) {
+		if p.isSameVersion(t, other) && (best == nil || compareProgress(other, best) > 0) {
+			best = other
+		}
+	}
+	return best
 }
 
 // compareProgress orders tasks by how close they are to serving.
@@ -76,13 +81,16 @@ func (p planner) holdDownLeft(t, duplicate *clusterpb.Task) time.Duration {
 	return returned.Add(holdDown).Sub(p.now)
 }
 
-// version returns the key that identifies duplicate tasks. All up-to-date tasks share one key,
-// whichever spec they were created from.
-func (p planner) version(t *clusterpb.Task) uint64 {
-	if p.dates.OutOfDate(t) {
-		return t.GetSpecVersion()
+// isSameVersion reports whether two tasks are duplicates: both are up to date, or both are outdated with the same content.
+// Their spec versions may differ, as after a rollback that has replaced no task.
+func (p planner) isSameVersion(a, b *clusterpb.Task) bool {
+	switch isOutdated := p.dates.OutOfDate(a); {
+	case isOutdated != p.dates.OutOfDate(b):
+		return false
+	case !isOutdated, a.GetSpecVersion() == b.GetSpecVersion():
+		return true
 	}
-	return p.svc.GetSpecVersion()
+	return a.GetRestarts() == b.GetRestarts() && version.Same(version.OfTask(a), version.OfTask(b))
 }
 
 // removeFailedReplacements removes the replacements that a task has outlived, once its node is back. Otherwise the

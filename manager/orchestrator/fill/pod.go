@@ -101,7 +101,7 @@ func (p planner) waitsForNode(t *clusterpb.Task, s slot.Slot) bool {
 // hasLiveDuplicate reports whether a stateless task shares its slot with a task of its version on a node that is up.
 func (p planner) hasLiveDuplicate(t *clusterpb.Task, s slot.Slot) bool {
 	return takeover.IsStateless(p.svc, t) && slices.ContainsFunc(s.Wanted(), func(other *clusterpb.Task) bool {
-		return hasNode(other) && slot.Lost(other, p.nodes.Node) == "" && p.version(other) == p.version(t)
+		return hasNode(other) && slot.Lost(other, p.nodes.Node) == "" && p.isSameVersion(other, t)
 	})
 }
 

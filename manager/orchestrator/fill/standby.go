@@ -77,7 +77,7 @@ func (p planner) blocksStandby(t *clusterpb.Task, placed []*clusterpb.Task) bool
 // and any other task until another task has a node. The second rule also applies to a stateless task that did not serve
 // and shares its slot only with other versions, because the rollout would otherwise wait for it instead of replacing it.
 func (p planner) isReplaced(t *clusterpb.Task, placed []*clusterpb.Task) bool {
-	hasOwnSuccessor := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return p.version(next) == p.version(t) })
+	hasOwnSuccessor := slices.ContainsFunc(placed, func(next *clusterpb.Task) bool { return p.isSameVersion(next, t) })
 	if takeover.IsStateless(p.svc, t) && (lifecycle.Serving(t) || hasOwnSuccessor) {
 		return slices.ContainsFunc(placed, func(next *clusterpb.Task) bool {
 			missed := listening.Common(listening.Missed(next), listening.Open(t))

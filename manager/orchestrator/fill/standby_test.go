@@ -114,6 +114,28 @@ func TestReplacementFailsAfterTheReturn(t *testing.T) {
 	w.expect(next, lifecycle.Remove)
 }
 
+// The rollout does not reach the slot, as when it waits for a failed job.
+func TestDuplicateWithAnotherSpecVersionIsRemovedOnceBothAreOutdated(t *testing.T) {
+	w := newOutage(t, stateformat.Newest, unchanged)
+	first := pod.Main(w.old.GetSpec()).GetImage()
+	setImage := func(image string) {
+		w.Put("web", func(s *clusterpb.ServiceSpec) { pod.Main(s.Task).Image = image })
+	}
+	setImage("v2")
+	setImage(first)
+	w.Apply(state.SetUpdateStatus(w.Service("web"), &clusterpb.UpdateStatus{State: clusterpb.UpdateStatus_STATE_COMPLETED}))
+	next := w.assign("b")
+	if next.GetSpecVersion() == w.old.GetSpecVersion() {
+		t.Fatal("the replacement has the old spec version")
+	}
+	w.SetNode("a", clusterpb.NodeStatus_STATE_READY)
+	setImage("v3")
+	w.run(next, &clusterpb.ContainerStatus{ListenedPorts: []uint32{80, 9090}})
+	w.pass(2 * maxHoldDown)
+	w.expect(w.old, lifecycle.Running)
+	w.expect(next, lifecycle.Remove)
+}
+
 func TestOtherVersionStartsFirstOnlyInFormat7(t *testing.T) {
 	for number, want := range map[uint32]clusterpb.TaskState{stateformat.Sixth: lifecycle.Shutdown, stateformat.Seventh: lifecycle.Running} {
 		w := newOutage(t, number, unchanged)

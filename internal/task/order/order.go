@@ -38,6 +38,16 @@ func Met(svc *clusterpb.Service, c dependency.Cluster) []string {
 	})
 }
 
+// RolledBack returns a prerequisite of a service that has completed a rollback, or nil. No wait can meet it.
+func RolledBack(svc *clusterpb.Service, c dependency.Cluster) *clusterpb.Service {
+	for _, name := range svc.GetPrerequisites().GetServices() {
+		if other, exists := c.ServiceByName(name); exists && IsFinished(other) && wasRolledBack(other, svc.GetPrerequisites().GetSince()) {
+			return other
+		}
+	}
+	return nil
+}
+
 // wasRolledBack reports whether a rollback after a log index has brought a service to its current version.
 func wasRolledBack(svc *clusterpb.Service, since uint64) bool {
 	if svc.GetSpecVersion() <= since {

@@ -9,6 +9,7 @@ import (
 	"github.com/muster/muster/internal/finding"
 	"github.com/muster/muster/internal/image/imageupdate"
 	"github.com/muster/muster/internal/kube/kubename"
+	"github.com/muster/muster/internal/task/order"
 	"github.com/muster/muster/internal/text"
 	"github.com/muster/muster/manager/internal/release"
 	"github.com/muster/muster/manager/why/judge"
@@ -44,6 +45,7 @@ func imageFindings(st *state.State) (found []*clusterpb.Finding) {
 			found = append(found, splitFinding(name, split[tag]))
 		}
 		found = append(found, leftBehindFinding(st, name)...)
+		found = append(found, stoppedDeployFinding(st, name)...)
 	}
 	return found
 }
@@ -70,6 +72,26 @@ func leftBehindFinding(st *state.State, stackName string) []*clusterpb.Finding {
 		f := imageFinding(i, whypb.Cause_CAUSE_VERSION_SPLIT, fmt.Sprintf("stack %s is partly rolled back: %s runs %s, from which %s was rolled back",
 			stackName, kept[0].GetSpec().GetName(), i.Tag(), svc.GetSpec().GetName()))
 		f.Remedy = finding.Remedy(f, finding.Args{Stack: stackName})
+		return []*clusterpb.Finding{f}
+	}
+	return nil
+}
+
+// stoppedDeployFinding reports a new version that waits for a service that was rolled back. The wait has no end, whereas the
+// rollback is listed for an hour at most.
+func stoppedDeployFinding(st *state.State, stackName string) []*clusterpb.Finding {
+	for _, svc := range state.StackServices(st, stackName) {
+		reverted, images := order.RolledBack(svc, st), imageupdate.All(svc)
+		if reverted == nil || len(images) == 0 || svc.GetPausedToZero() {
+			continue
+		}
+		f := imageFinding(images[0], whypb.Cause_CAUSE_VERSION_SPLIT, fmt.Sprintf("stack %s is partly deployed: the new version of %s waits for %s, which was rolled back",
+			stackName, svc.GetSpec().GetName(), reverted.GetSpec().GetName()))
+		f.StartedAt = reverted.GetUpdatedAt()
+		f.Remedy = finding.JoinRemedies([]string{
+			"Correct " + reverted.GetSpec().GetName() + " in the stack's files, and deploy again",
+			"Or undo the last deploy: muster stack rollback " + stackName,
+		})
 		return []*clusterpb.Finding{f}
 	}
 	return nil

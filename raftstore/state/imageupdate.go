@@ -6,11 +6,9 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/image/imageupdate"
-	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	raftpb "github.com/muster/muster/proto/raft/v1"
 	"github.com/muster/muster/proto/rollout"
-	"github.com/muster/muster/proto/spec"
 )
 
 // maxReverted limits Service.rejected_digests and Service.held_snapshots.
@@ -70,21 +68,27 @@ func (tx *tx) recordVerdict(old, svc *clusterpb.Service, next *raftpb.PutService
 		svc.RejectedDigests = rejectedDigestsAfter(old, next, isFaulty)
 	}
 	if hasSnapshots(old) {
-		svc.HeldSnapshots = heldSnapshotsAfter(old, next, started || isFaulty || tx.mayBeStarting(old), judgesRuns)
+		svc.HeldSnapshots = heldSnapshotsAfter(old, next, started || isFaulty, judgesRuns)
 	}
 }
 
-// mayBeStarting reports whether a node may have started a job's current version without having reported it yet, as during
-// an election. Other services do not count, because each slow pull that exceeds the progress deadline would add a hold.
-func (tx *tx) mayBeStarting(svc *clusterpb.Service) bool {
-	if !spec.IsJob(svc.GetSpec()) || !feature.OrderedDeploys.In(tx.cluster.one()) {
-		return false
+// holdAfterLateStart holds a snapshot that was in doubt, unless the task's change shows that it never started. t is nil if
+// the task is deleted.
+func (tx *tx) holdAfterLateStart(old, t *clusterpb.Task) {
+	before, _ := tx.services.get(old.GetServiceId())
+	name := imageupdate.SnapshotInDoubt(before, old)
+	if name == "" || !feature.OrderedDeploys.In(tx.cluster.one()) {
+		return
 	}
-	tasks := slices.DeleteFunc(slices.Collect(tx.tasks.with(taskByService, svc.GetId())), func(t *clusterpb.Task) bool {
-		return t.GetSpecVersion() != svc.GetSpecVersion()
-	})
-	return order.IsAtWork(slices.Values(tasks), tx.nodes.get)
+	if imageupdate.SnapshotInDoubt(before, t) != "" || imageupdate.NeverStarted(t) {
+		return
+	}
+	svc := shallow(before)
+	svc.HeldSnapshots = lastReverted(append(slices.Clone(before.GetHeldSnapshots()), name))
+	set(tx, &tx.services, svc)
 }
+
+func lastReverted(all []string) []string { return all[max(0, len(all)-maxReverted):] }
 
 func hasSnapshots(svc *clusterpb.Service) bool {
 	return svc.GetInitialSnapshot() != "" || slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSnapshot() != "" })
@@ -99,7 +103,7 @@ func rejectedDigestsAfter(old *clusterpb.Service, next *raftpb.PutService, isFau
 	}
 	is := imageupdate.Digests(next.GetImages())
 	rejected = slices.DeleteFunc(rejected, func(digest string) bool { return slices.Contains(is, digest) })
-	return rejected[max(0, len(rejected)-maxReverted):]
+	return lastReverted(rejected)
 }
 
 // heldSnapshotsAfter returns Service.held_snapshots after a change of the spec. The snapshot from before the current
@@ -128,7 +132,7 @@ func heldSnapshotsAfter(old *clusterpb.Service, next *raftpb.PutService, started
 			held = append(held, r.GetSnapshot())
 		}
 	}
-	return held[max(0, len(held)-maxReverted):]
+	return lastReverted(held)
 }
 
 // shiftImageChecks shifts the first sightings back, so that a minimum age keeps its length.

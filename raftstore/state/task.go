@@ -423,6 +423,7 @@ func (tx *tx) observeTask(o *raftpb.ObserveTask) error {
 	tx.recordReadiness(t, old)
 	tx.recordPorts(t, old)
 	tx.recordBinds(t)
+	tx.holdAfterLateStart(old, t)
 	tx.setTask(t)
 	return nil
 }
@@ -441,6 +442,7 @@ func (tx *tx) orphanTasks(n *clusterpb.Node) {
 		status.Err = "node " + lifecycle.NodeName(n) + " was removed"
 		t := shallowTask(old)
 		t.Status = status
+		tx.holdAfterLateStart(old, t)
 		tx.setTask(t)
 	}
 }
@@ -448,6 +450,7 @@ func (tx *tx) orphanTasks(n *clusterpb.Node) {
 // deleteTask removes a task; it is skipped when the task is gone.
 func (tx *tx) deleteTask(d *raftpb.DeleteTask) error {
 	if old, ok := tx.tasks.get(d.GetId()); ok {
+		tx.holdAfterLateStart(old, nil)
 		remove(tx, &tx.tasks, old)
 		tx.updateLoad(old, nil)
 		tx.releaseVirtual(old)

@@ -258,9 +258,12 @@ func TestFailedDatabaseStopsTheRestOfTheDeploy(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.expectNever("app:2", "migrate", "web", "worker")
 		s.Run("", "service why shop_worker", command.ExitTimeout, "waiting for shop_db to be updated: it was rolled back")
+		time.Sleep(time.Hour)
+		s.Run("", "findings", 0, "stack shop is partly deployed")
 
 		s.Run(application{code: 2}.String(), deployShop, 0, "")
 		s.expectAfterMigration("app:2", "web", "worker")
+		s.ExpectNo("findings", "version-split")
 	})
 }
 
@@ -406,20 +409,30 @@ func TestJobThatHasWaitedGetsACurrentSnapshot(t *testing.T) {
 	}
 }
 
-// The leader's view is behind the node's, so a task that is still preparing may have started.
-func TestRollbackKeepsTheSnapshotOfAJobThatMayHaveStarted(t *testing.T) {
-	withApplication(t, 1, application{}, func(s appScene) {
-		file := func(code int) string {
-			return strings.Replace(application{code: code}.String(), `restart: "no",`, `restart: "no", x-muster: {snapshot_before: [data]},`, 1)
-		}
-		s.Run(file(1), deployShop, 0, "")
-		s.push(2, executortest.Behaviour{PrepareDelay: time.Minute}, works, works)
-		time.Sleep(time.Minute)
-		snapshot := "before-job.shop_migrate." + time.Now().UTC().Format("20060102-1504")
-		s.Run(file(2), deployShop+" --detach", 0, "")
-		time.Sleep(2 * time.Second)
-		s.Run("", "stack rollback -q shop", 0, "backup restore shop_data "+snapshot)
-		time.Sleep(2 * time.Minute)
-		s.Run("", "volume snapshot ls shop_data", 0, snapshot)
-	})
+// The first version of the job has no snapshot_before, so neither has the job after its rollback.
+func TestAdviceSkipsAMigrationThatARestoreHasUndone(t *testing.T) {
+	file := func(code int) string {
+		return strings.Replace(application{code: code, web: rollsBack}.String(), "command: migrate,", "command: migrate, x-muster: {snapshot_before: [data]},", 1)
+	}
+	for name, restores := range map[string]bool{"restored": true, "not restored": false} {
+		t.Run(name, func(t *testing.T) {
+			withApplication(t, 1, application{web: rollsBack}, func(s appScene) {
+				s.push(2, exitsWithError, works, works)
+				s.push(3, completes, cannotStart, works)
+				s.Run(file(2), deployShop, command.ExitFailure, "")
+				if restores {
+					s.Run("", "backup restore --yes shop_data "+s.Snapshots()[0], 0, "")
+				}
+				time.Sleep(time.Minute)
+				s.Run(file(3), deployShop, command.ExitRolledBack, "")
+				want := s.Snapshots()[0]
+				if restores { // the first snapshot lacks the writes since the restore
+					want = s.Snapshots()[len(s.Snapshots())-1]
+				}
+				if restore := s.RestoreIn("service why shop_web"); !strings.HasSuffix(restore, want) {
+					t.Errorf("got %q, want the snapshot %s", restore, want)
+				}
+			})
+		})
+	}
 }

@@ -2,6 +2,7 @@ package imageupdate
 
 import (
 	"iter"
+	"slices"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
@@ -54,6 +55,30 @@ func wasStarted(t *clusterpb.Task) bool {
 		return status.GetFailure() == clusterpb.TaskStatus_FAILURE_COMMAND
 	}
 	return t.GetRunningAt() != nil || len(status.GetContainers()) > 0 || lifecycle.EndedByItself(status.GetState())
+}
+
+// SnapshotInDoubt returns the snapshot from before a task's version, if that version was rolled back as one that never
+// started, although the task's node has yet to report. Otherwise it returns "".
+func SnapshotInDoubt(svc *clusterpb.Service, t *clusterpb.Task) string {
+	awaitsReport := t.GetNodeId() != "" && !lifecycle.Ended(t.GetStatus().GetState()) && !wasStarted(t)
+	if !awaitsReport {
+		return ""
+	}
+	var snapshot string
+	for _, r := range svc.GetHistory() {
+		isReverted := r.GetSpecVersion() == t.GetSpecVersion() && r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
+		if isReverted && snapshot != "" && !slices.Contains(svc.GetHeldSnapshots(), snapshot) {
+			return snapshot
+		}
+		snapshot = r.GetSnapshot()
+	}
+	return ""
+}
+
+// NeverStarted reports whether the task's node has ended it without starting it.
+func NeverStarted(t *clusterpb.Task) bool {
+	state := t.GetStatus().GetState()
+	return lifecycle.Ended(state) && state != lifecycle.Orphaned && !wasStarted(t)
 }
 
 // HasFailedRun reports whether the run that a job's creation or last change has started has failed.

@@ -2,6 +2,7 @@ package imagewatch
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -27,7 +28,7 @@ func (w *Watcher) aftermath(st *state.State, svc *clusterpb.Service) (jobs []job
 	}
 	if len(svc.GetHeldSnapshots()) > 0 {
 		jobs = append(jobs, job.Job{
-			Queue: "holds of " + svc.GetId(), Version: strconv.FormatUint(svc.GetSpecVersion(), 10),
+			Queue: "holds of " + svc.GetId(), Version: fmt.Sprint(svc.GetSpecVersion(), svc.GetHeldSnapshots()),
 			Retry: wait.Exact(10*time.Second, 10*time.Minute),
 			Run:   func(ctx context.Context) error { return w.storeHolds(ctx, svc) },
 		})
@@ -36,7 +37,7 @@ func (w *Watcher) aftermath(st *state.State, svc *clusterpb.Service) (jobs []job
 		jobs = append(jobs, job.Job{
 			Queue: "snapshots of " + svc.GetId(), Version: strconv.FormatUint(svc.GetSpecVersion(), 10),
 			Retry: wait.Exact(time.Minute, time.Hour),
-			Run:   func(ctx context.Context) error { return w.prune(ctx, svc) },
+			Run:   func(ctx context.Context) error { return w.prune(ctx, svc.GetId()) },
 		})
 	}
 	return jobs

@@ -104,7 +104,7 @@ func (w *Watcher) remove(ctx context.Context, s snapshot) error {
 
 // storeHolds stores a service's holds with its snapshots. Otherwise an older state would let prune remove them.
 func (w *Watcher) storeHolds(ctx context.Context, svc *clusterpb.Service) (err error) {
-	for node, volumes := range release.Volumes(w.cfg.Store.State(), svc.GetSpec()) {
+	for node, volumes := range release.SnapshotVolumes(w.cfg.Store.State(), svc) {
 		for _, v := range volumes {
 			err = errors.Join(err, w.cfg.Volumes.StoreHolds(ctx, node, v, svc.GetHeldSnapshots()))
 		}
@@ -114,10 +114,17 @@ func (w *Watcher) storeHolds(ctx context.Context, svc *clusterpb.Service) (err e
 
 // prune removes a service's snapshots that protect nothing, and then the oldest ones that are not held. It runs once a
 // change is over, so that a version that never starts displaces no snapshot.
-func (w *Watcher) prune(ctx context.Context, svc *clusterpb.Service) error {
+func (w *Watcher) prune(ctx context.Context, serviceID string) error {
 	var errs []error
 	st := w.cfg.Store.State()
-	for node, volumes := range release.Volumes(st, svc.GetSpec()) {
+	svc, exists := st.Service(serviceID)
+	if !exists {
+		return nil
+	}
+	if release.AwaitsReport(st, svc) {
+		return errors.New("a node has not reported whether the reverted version has started")
+	}
+	for node, volumes := range release.SnapshotVolumes(st, svc) {
 		for _, v := range volumes {
 			_, others, err := w.snapshotsOf(ctx, svc, node, v)
 			errs = append(errs, err)

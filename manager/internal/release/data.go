@@ -99,6 +99,16 @@ func Volumes(st *state.State, s *clusterpb.ServiceSpec) map[string][]string {
 	return byNode
 }
 
+// SnapshotVolumes is [Volumes] for the snapshots in a service's history. A rollback may have removed a job's snapshot_before.
+func SnapshotVolumes(st *state.State, svc *clusterpb.Service) map[string][]string {
+	for _, r := range slices.Backward(records(svc)) {
+		if len(r.GetSpec().GetJob().GetSnapshotBefore()) > 0 {
+			return Volumes(st, r.GetSpec())
+		}
+	}
+	return Volumes(st, svc.GetSpec())
+}
+
 // eachCopy visits the copies that a service's tasks write to. Without tasks, those are the copies that were used last.
 func eachCopy(st *state.State, svc *clusterpb.Service, visit func(n *clusterpb.Node, name string)) {
 	tasks := PlacedTasks(st, svc)
@@ -164,6 +174,19 @@ func IsUnused(st *state.State, svc *clusterpb.Service, name string) (unused bool
 	return unused
 }
 
+// AwaitsReport reports whether a node has yet to report if one of a service's unused snapshots protects anything.
+func AwaitsReport(st *state.State, svc *clusterpb.Service) bool {
+	for _, user := range append(state.StackServices(st, stack.Of(svc.GetSpec())), svc) {
+		for t := range st.TasksOf(user.GetId()) {
+			name := imageupdate.SnapshotInDoubt(user, t)
+			if name != "" && slices.ContainsFunc(Snapshots(svc), func(s Snapshot) bool { return s.Name == name }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // IsReturn reports whether a write returns a service to an earlier spec, as "kubectl rollout undo" does, and runs no job.
 func IsReturn(after *state.State, put *raftpb.PutService) bool {
 	svc, _ := after.Service(put.GetId())
@@ -172,13 +195,31 @@ func IsReturn(after *state.State, put *raftpb.PutService) bool {
 }
 
 // firstSnapshotSince returns the snapshot from before the first change of a service at or after a time, unless it was
-// pruned.
-func firstSnapshotSince(svc *clusterpb.Service, since time.Time) (first Snapshot, ok bool) {
+// pruned. It skips the runs of a job that a restore has undone, if the job has a later snapshot.
+func firstSnapshotSince(st *state.State, svc *clusterpb.Service, since time.Time) (first Snapshot, ok bool) {
 	list := slices.DeleteFunc(Snapshots(svc), func(s Snapshot) bool { return s.Unused || s.At.Before(since) })
 	if len(list) == 0 {
 		return Snapshot{}, false
 	}
-	return list[0], IsKept(svc, list[0].Name)
+	first = list[0]
+	if RunsAtDeploy(svc.GetSpec()) {
+		first = list[max(0, slices.IndexFunc(list, func(s Snapshot) bool { return !isUndone(st, svc, s.At) }))]
+	}
+	return first, IsKept(svc, first.Name)
+}
+
+// isUndone reports whether each volume in a service's snapshots has since been restored to its data from before a time.
+func isUndone(st *state.State, svc *clusterpb.Service, at time.Time) bool {
+	for _, names := range SnapshotVolumes(st, svc) {
+		for _, name := range names {
+			v, _ := st.Volume(name)
+			isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && !v.GetChoice().GetFailover()
+			if !isRestored || at.Before(v.GetRestore().GetCapturedAt().AsTime()) || at.After(v.GetChoice().GetAt().AsTime()) {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // IsKept reports whether a snapshot of a service is held, or among the last [KeptSnapshots] others in its history.
@@ -197,14 +238,14 @@ func restoreCommands(st *state.State, since map[*clusterpb.Service]time.Time) (a
 	}
 	var all []found
 	for svc, at := range since {
-		if s, ok := firstSnapshotSince(svc, at); ok {
+		if s, ok := firstSnapshotSince(st, svc, at); ok {
 			all = append(all, found{s, svc})
 		}
 	}
 	slices.SortFunc(all, func(a, b found) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Name, b.Name)) })
 	named := make(map[[2]string]bool) // by node and volume
 	for _, s := range all {
-		byNode := Volumes(st, s.of.GetSpec())
+		byNode := SnapshotVolumes(st, s.of)
 		for _, id := range slices.Sorted(maps.Keys(byNode)) {
 			rest := slices.DeleteFunc(byNode[id], func(name string) bool { return named[[2]string{id, name}] })
 			for _, name := range rest {

@@ -53,7 +53,7 @@ func (s *shop) deployFaults() []fault {
 // would replace a damaging version before it has run.
 func (s *shop) editApp(image shopImage) {
 	s.intervened = true
-	if s.latest.damages {
+	if s.releasesDamage() {
 		s.reruns++
 	} else {
 		s.failDownloads(nil)
@@ -63,6 +63,13 @@ func (s *shop) editApp(image shopImage) {
 	if s.reruns <= maxReruns {
 		s.appSetting++
 	}
+}
+
+// releasesDamage reports whether this schedule may run a damaging migration. A blocked rollout can postpone that of an
+// earlier schedule.
+func (s *shop) releasesDamage() (is bool) {
+	s.rows.between(func() { is = s.latest.damages || s.rows.damaging[s.pinnedApp] || s.rows.damagedBy != "" })
+	return is
 }
 
 // startMigration deploys a new version, and returns when a migration runs.

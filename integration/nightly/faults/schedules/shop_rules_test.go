@@ -34,8 +34,11 @@ var (
 // check applies the rules to a repaired cluster. earlier are the database's rows from before the last push.
 func (s *shop) check(earlier []string) error {
 	s.settle()
-	err := errors.Join(s.violation, s.migrations.check(), s.checkVersions(), s.checkNotes(), s.recoverOrders(earlier))
-	if err != nil {
+	err := errors.Join(s.violation, s.migrations.check(), s.checkVersions(), s.checkNotes())
+	if err != nil { // a recovery would hide the state from the report
+		return err
+	}
+	if err := s.recoverOrders(earlier); err != nil {
 		return err
 	}
 	s.rows.between(func() { err = errors.Join(s.rows.violation, expectStored(s.rows.orders, s.nodes, "shop_data")) })
@@ -69,7 +72,7 @@ func (s *shop) checkVersions() error {
 	}
 	found := findings(list.GetFindings())
 	// A deploy whose job fails stays unfinished, and the job is its finding.
-	isReported := found.about("shop_migrate", "exited") || slices.ContainsFunc([]string{"shop_migrate", "shop_web", "shop_worker"}, func(name string) bool {
+	isReported := found.about("shop_migrate", "exited", "cannot-start") || slices.ContainsFunc([]string{"shop_migrate", "shop_web", "shop_worker"}, func(name string) bool {
 		return found.about(name, "version-split", "rollout-paused")
 	})
 	want := s.appVersion()
@@ -175,7 +178,7 @@ func specBefore(svc *clusterpb.Service, tag string) (number uint64) {
 func (s *shop) describe() string {
 	var all []string
 	for _, line := range []string{
-		"findings", "stack history shop", "volume snapshot ls shop_data",
+		"findings", "stack services shop", "stack history shop", "volume snapshot ls shop_data",
 		"service history shop_db", "service history shop_migrate", "service history shop_web",
 	} {
 		all = append(all, s.muster(line).Out)

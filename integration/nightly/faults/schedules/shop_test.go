@@ -94,6 +94,8 @@ type shop struct {
 	// latest is the last version that was pushed, and pinned is its reference.
 	latest shopImage
 	pinned string
+	// pinnedApp is the last version of app:1.
+	pinnedApp string
 	// advice has the restore commands that muster has printed during this schedule.
 	advice []string
 	// intervened is set if a command has changed a service during this schedule's release.
@@ -147,8 +149,11 @@ func (s *shop) push(image shopImage) {
 	s.pushes++
 	s.latest, s.pinned = image, s.Registry.Push(image.tag, fmt.Sprint(s.pushes))
 	s.notef("push %+v as %.22s", image, s.pinned)
-	if image.tag == "notes:1" {
+	switch image.tag {
+	case "notes:1":
 		s.Registry.DeclareVolumes(s.pinned, "/notes")
+	case "app:1":
+		s.pinnedApp = s.pinned
 	}
 	s.rows.between(func() { s.rows.damaging[s.pinned] = image.damages })
 	s.failDownloads(nil)

@@ -126,7 +126,7 @@ var serviceKinds = []Kind{ //nolint:gochecknoglobals // a constant table
 		"Use a tag from a registry, without a digest: muster service update --image NAME:TAG {service}",
 		"Or turn the updates off: muster service update --image-updates off {service}",
 	}},
-	{Cause: whypb.Cause_CAUSE_VERSION_SPLIT, Title: "several versions of one tag", Verdict: verdictOK, Severity: SeverityWarning, Remedies: []string{
+	{Cause: whypb.Cause_CAUSE_VERSION_SPLIT, Title: "several versions in one stack", Verdict: verdictOK, Severity: SeverityWarning, Remedies: []string{
 		"See what moved them: muster stack history {stack}",
 		"Move all of them to the latest version: muster stack deploy --update-images {stack}",
 		"Or undo the last deploy: muster stack rollback {stack}",

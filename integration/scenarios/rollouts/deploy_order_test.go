@@ -410,29 +410,28 @@ func TestJobThatHasWaitedGetsACurrentSnapshot(t *testing.T) {
 }
 
 // The first version of the job has no snapshot_before, so neither has the job after its rollback.
-func TestAdviceSkipsAMigrationThatARestoreHasUndone(t *testing.T) {
+func TestAdviceAfterSeveralAttemptsNamesTheFirstAndLastSnapshots(t *testing.T) {
 	file := func(code int) string {
 		return strings.Replace(application{code: code, web: rollsBack}.String(), "command: migrate,", "command: migrate, x-muster: {snapshot_before: [data]},", 1)
 	}
-	for name, restores := range map[string]bool{"restored": true, "not restored": false} {
-		t.Run(name, func(t *testing.T) {
-			withApplication(t, 1, application{web: rollsBack}, func(s appScene) {
-				s.push(2, exitsWithError, works, works)
-				s.push(3, completes, cannotStart, works)
-				s.Run(file(2), deployShop, command.ExitFailure, "")
-				if restores {
-					s.Run("", "backup restore --yes shop_data "+s.Snapshots()[0], 0, "")
-				}
-				time.Sleep(time.Minute)
-				s.Run(file(3), deployShop, command.ExitRolledBack, "")
-				want := s.Snapshots()[0]
-				if restores { // the first snapshot lacks the writes since the restore
-					want = s.Snapshots()[len(s.Snapshots())-1]
-				}
-				if restore := s.RestoreIn("service why shop_web"); !strings.HasSuffix(restore, want) {
-					t.Errorf("got %q, want the snapshot %s", restore, want)
-				}
-			})
-		})
-	}
+	withApplication(t, 1, application{web: rollsBack}, func(s appScene) {
+		s.push(2, exitsWithError, works, works)
+		s.push(3, completes, cannotStart, works)
+		s.Run(file(2), deployShop, command.ExitFailure, "")
+		time.Sleep(time.Minute)
+		s.Run(file(3), deployShop, command.ExitRolledBack, "")
+		snapshots := s.Snapshots()
+		s.Run("", "findings", 0, "restore shop_data "+snapshots[0]+" (if you have restored that snapshot before, use "+snapshots[1]+" instead)")
+	})
+}
+
+func TestRestartAfterAFailedJobIsNoStoppedDeploy(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(2, exitsWithError, works, works)
+		s.Run("", "service update -q --image app:2 shop_migrate", command.ExitFailure, "")
+		s.Run("", "service restart -q shop_web", 0, "")
+		s.Run("", "service rollback -q shop_migrate", 0, "")
+		time.Sleep(time.Minute)
+		s.ExpectNo("findings", "version-split")
+	})
 }

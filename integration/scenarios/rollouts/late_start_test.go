@@ -87,7 +87,7 @@ func TestRollbackHoldsTheSnapshotIfTheNodeNeverReports(t *testing.T) {
 
 func TestRollbackDuringAPullKeepsNoSnapshot(t *testing.T) {
 	withNewVersion(t, isPulling, func(s scenario.ImageScene, service, snapshot string) {
-		s.Run("", "service rollback -d "+service, 0, "")
+		s.Run("", "service rollback -d "+service, 0, snapshot+`" (only if the new version has started`)
 		time.Sleep(5 * time.Minute)
 		s.ExpectNo("volume snapshot ls shop_data", snapshot)
 	})

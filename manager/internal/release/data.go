@@ -2,20 +2,16 @@ package release
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/muster/muster/internal/image/imageupdate"
 	"github.com/muster/muster/internal/task/guard"
 	"github.com/muster/muster/internal/task/order"
-	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 	raftpb "github.com/muster/muster/proto/raft/v1"
-	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 	"github.com/muster/muster/proto/stack"
 	"github.com/muster/muster/proto/volume"
@@ -99,14 +95,15 @@ func Volumes(st *state.State, s *clusterpb.ServiceSpec) map[string][]string {
 	return byNode
 }
 
-// SnapshotVolumes is [Volumes] for the snapshots in a service's history. A rollback may have removed a job's snapshot_before.
+// SnapshotVolumes is [Volumes] for all snapshots in a service's history, whose specs may differ from the current one.
 func SnapshotVolumes(st *state.State, svc *clusterpb.Service) map[string][]string {
-	for _, r := range slices.Backward(records(svc)) {
-		if len(r.GetSpec().GetJob().GetSnapshotBefore()) > 0 {
-			return Volumes(st, r.GetSpec())
+	byNode := Volumes(st, svc.GetSpec())
+	for _, s := range Snapshots(svc) {
+		for node, names := range Volumes(st, s.spec) {
+			byNode[node] = slices.Compact(slices.Sorted(slices.Values(append(names, byNode[node]...))))
 		}
 	}
-	return Volumes(st, svc.GetSpec())
+	return byNode
 }
 
 // eachCopy visits the copies that a service's tasks write to. Without tasks, those are the copies that were used last.
@@ -142,23 +139,33 @@ type Snapshot struct {
 	At time.Time
 	// Unused is set if the change was rolled back before it started, so the snapshot protects nothing.
 	Unused bool
+	// spec has selected the volumes.
+	spec *clusterpb.ServiceSpec
 }
 
 // Snapshots returns the snapshots in a service's history, oldest first.
 func Snapshots(svc *clusterpb.Service) (list []Snapshot) {
+	all := records(svc)
 	if name := svc.GetInitialSnapshot(); name != "" {
-		list = append(list, Snapshot{Name: name, At: svc.GetCreatedAt().AsTime()})
+		list = append(list, Snapshot{Name: name, At: svc.GetCreatedAt().AsTime(), spec: selectingSpec(all)})
 	}
 	for i, r := range svc.GetHistory() {
 		if r.GetSnapshot() == "" {
 			continue
 		}
-		next := records(svc)[i+1]
+		next := all[i+1]
 		isReverted := next.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
 		unused := isReverted && !slices.Contains(svc.GetHeldSnapshots(), r.GetSnapshot())
-		list = append(list, Snapshot{Name: r.GetSnapshot(), At: next.GetCreatedAt().AsTime(), Unused: unused})
+		list = append(list, Snapshot{Name: r.GetSnapshot(), At: next.GetCreatedAt().AsTime(), Unused: unused, spec: selectingSpec(all[i+1:])})
 	}
 	return list
+}
+
+// selectingSpec returns the spec that has requested the snapshot from before some records. That is not the first one if
+// a later deploy has added snapshot_before while the job waited.
+func selectingSpec(after []*clusterpb.SpecRecord) *clusterpb.ServiceSpec {
+	i := slices.IndexFunc(after, func(r *clusterpb.SpecRecord) bool { return len(r.GetSpec().GetJob().GetSnapshotBefore()) > 0 })
+	return after[max(i, 0)].GetSpec()
 }
 
 // IsUnused reports whether a snapshot of a service protects nothing. Services with the same volumes share one.
@@ -194,145 +201,10 @@ func IsReturn(after *state.State, put *raftpb.PutService) bool {
 	return put.GetRollback() || !isImageUpdate && !asksForSnapshot(put) && guard.ChangeOf(svc) == guard.Return
 }
 
-// firstSnapshotSince returns the snapshot from before the first change of a service at or after a time, unless it was
-// pruned. It skips the runs of a job that a restore has undone, if the job has a later snapshot.
-func firstSnapshotSince(st *state.State, svc *clusterpb.Service, since time.Time) (first Snapshot, ok bool) {
-	list := slices.DeleteFunc(Snapshots(svc), func(s Snapshot) bool { return s.Unused || s.At.Before(since) })
-	if len(list) == 0 {
-		return Snapshot{}, false
-	}
-	first = list[0]
-	if RunsAtDeploy(svc.GetSpec()) {
-		first = list[max(0, slices.IndexFunc(list, func(s Snapshot) bool { return !isUndone(st, svc, s.At) }))]
-	}
-	return first, IsKept(svc, first.Name)
-}
-
-// isUndone reports whether each volume in a service's snapshots has since been restored to its data from before a time.
-func isUndone(st *state.State, svc *clusterpb.Service, at time.Time) bool {
-	for _, names := range SnapshotVolumes(st, svc) {
-		for _, name := range names {
-			v, _ := st.Volume(name)
-			isRestored := v.GetRestore().GetPhase() == volume.RestoreDone && !v.GetChoice().GetFailover()
-			if !isRestored || at.Before(v.GetRestore().GetCapturedAt().AsTime()) || at.After(v.GetChoice().GetAt().AsTime()) {
-				return false
-			}
-		}
-	}
-	return true
-}
-
 // IsKept reports whether a snapshot of a service is held, or among the last [KeptSnapshots] others in its history.
 func IsKept(svc *clusterpb.Service, name string) bool {
 	held := svc.GetHeldSnapshots()
 	others := slices.DeleteFunc(Snapshots(svc), func(s Snapshot) bool { return s.Unused || slices.Contains(held, s.Name) })
 	last := others[max(0, len(others)-KeptSnapshots):]
 	return slices.Contains(held, name) || slices.ContainsFunc(last, func(s Snapshot) bool { return s.Name == name })
-}
-
-// restoreCommands returns the commands that undo what has happened to the data of services, each since its own time.
-func restoreCommands(st *state.State, since map[*clusterpb.Service]time.Time) (advice []string) {
-	type found struct {
-		Snapshot
-		of *clusterpb.Service
-	}
-	var all []found
-	for svc, at := range since {
-		if s, ok := firstSnapshotSince(st, svc, at); ok {
-			all = append(all, found{s, svc})
-		}
-	}
-	slices.SortFunc(all, func(a, b found) int { return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Name, b.Name)) })
-	named := make(map[[2]string]bool) // by node and volume
-	for _, s := range all {
-		byNode := SnapshotVolumes(st, s.of)
-		for _, id := range slices.Sorted(maps.Keys(byNode)) {
-			rest := slices.DeleteFunc(byNode[id], func(name string) bool { return named[[2]string{id, name}] })
-			for _, name := range rest {
-				named[[2]string{id, name}] = true
-			}
-			if len(rest) > 0 {
-				advice = append(advice, restoreCommand(st, id, rest[0], s.Name))
-			}
-		}
-	}
-	return advice
-}
-
-// restoreCommand returns the command for a snapshot. It also restores the volumes that were captured with this one.
-// It omits the node if it can, because a failover leaves the snapshot with the superseded copy.
-func restoreCommand(st *state.State, nodeID, name, snapshot string) string {
-	var flag string
-	if n, _ := st.Node(nodeID); len(state.VolumeHolders(st, name)) > 1 && state.SoleVolumeHolder(st, name) == nil {
-		flag = "--node " + lifecycle.NodeName(n) + " "
-	}
-	return fmt.Sprintf("muster backup restore %s%s %s", flag, name, snapshot)
-}
-
-// departure returns the spec that last replaced a version of a service, or nil. If the service has returned to the version
-// in between, an earlier snapshot would discard the writes of that time too.
-func departure(svc *clusterpb.Service, from *clusterpb.SpecRecord) *clusterpb.SpecRecord {
-	for i, r := range slices.Backward(svc.GetHistory()) {
-		next := records(svc)[i+1]
-		if version.Same(r, from) && !version.Same(next, from) {
-			return next
-		}
-	}
-	return nil
-}
-
-// StackRollbackWarnings names the snapshots that match the revision to which a stack's rollback returns. after is the
-// state after the rollback.
-func StackRollbackWarnings(before, after *state.State, name string) []string {
-	since := make(map[*clusterpb.Service]time.Time)
-	for _, svc := range state.StackServices(before, name) {
-		restored, isKept := after.Service(svc.GetId())
-		isStuck := rollout.IsRollback(svc.GetUpdate().GetState()) && IsBusy(svc)
-		switch next := departure(svc, rollout.Present(restored)); {
-		case !isKept && RunsAtDeploy(svc.GetSpec()):
-			since[svc] = svc.GetCreatedAt().AsTime()
-		case next != nil && (isStuck || !version.Same(rollout.Present(svc), rollout.Present(restored))):
-			since[svc] = next.GetCreatedAt().AsTime()
-		}
-	}
-	return asWarnings(restoreCommands(before, since))
-}
-
-// ServiceRollbackWarnings names the snapshots that match an earlier spec of a service.
-func ServiceRollbackWarnings(st *state.State, svc *clusterpb.Service, to *clusterpb.SpecRecord) []string {
-	if version.Same(to, rollout.Present(svc)) {
-		return nil
-	}
-	return asWarnings(commandsFor(st, svc, to))
-}
-
-func asWarnings(commands []string) (warnings []string) {
-	for _, command := range commands {
-		warnings = append(warnings, `a rollback restores no data: to return to that version's data, and lose the later writes, run "`+command+`"`)
-	}
-	return warnings
-}
-
-// AfterRollback returns the commands that restore the matching data for a service whose last change was a rollback.
-func AfterRollback(st *state.State, svc *clusterpb.Service) []string {
-	if !rollout.IsRollback(svc.GetUpdate().GetState()) {
-		return nil
-	}
-	return commandsFor(st, svc, rollout.Present(svc))
-}
-
-// commandsFor returns the commands that restore the data that a version of a service had last. They include the
-// snapshots of the services that left the version with it, and of its stack's jobs.
-func commandsFor(st *state.State, svc *clusterpb.Service, to *clusterpb.SpecRecord) []string {
-	next := departure(svc, to)
-	if next == nil {
-		return nil
-	}
-	since := map[*clusterpb.Service]time.Time{svc: next.GetCreatedAt().AsTime()}
-	for _, other := range state.StackServices(st, StackOf(st, svc)) {
-		if RunsAtDeploy(other.GetSpec()) || other.GetImageUpdateVersion() == next.GetSpecVersion() {
-			since[other] = since[svc]
-		}
-	}
-	return restoreCommands(st, since)
 }

@@ -75,8 +75,8 @@ func (c *Case) withRollback(cause whypb.Cause, remedies []string) []string {
 func (c *Case) withOwnRollback(cause whypb.Cause, remedies []string) []string {
 	remedies = c.withGuardRemedies(cause, remedies)
 	if slices.Contains(damagedData(), cause) {
-		for _, command := range release.AfterRollback(c.state, c.service) {
-			remedies = append(remedies, "If the reverted version has changed the data, return to the snapshot, and lose the later writes: "+command)
+		for _, r := range release.AfterRollback(c.state, c.service) {
+			remedies = append(remedies, "If the reverted version has changed the data, return to the snapshot, and lose the later writes: "+r.Command+r.Caveat)
 		}
 	}
 	mayComeFromUpdate := slices.Contains([]whypb.Cause{

@@ -150,6 +150,7 @@ func (s *shop) recoverOrders(earlier []string) error {
 	err := fmt.Errorf("%w: no command names a snapshot", errRowMissing)
 	for _, command := range s.advice {
 		s.muster(command + " --yes")
+		s.restored = append(s.restored, command)
 		if err = expectStored(earlier, s.nodes, "shop_data"); err == nil {
 			break
 		}

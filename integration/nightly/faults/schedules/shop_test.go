@@ -76,7 +76,7 @@ var (
 	}
 	// shopFollowers has the service whose image updates move each tag.
 	shopFollowers = map[string]string{"db:1": "shop_db", "app:1": "shop_web", "notes:1": "shop_notes"}
-	restoreAdvice = regexp.MustCompile(`backup restore (--node \w+ )?shop_data [\w.-]+\d`)
+	restoreAdvice = regexp.MustCompile(`(backup restore (?:--node \w+ )?shop_data )([\w.-]+\d)(?:"? \(if you have restored that snapshot before, use (\S+))?`)
 )
 
 // shop is a test cluster (see trial) that runs shopStack.
@@ -98,6 +98,8 @@ type shop struct {
 	pinnedApp string
 	// advice has the restore commands that muster has printed during this schedule.
 	advice []string
+	// restored has the restore commands that have run.
+	restored []string
 	// intervened is set if a command has changed a service during this schedule's release.
 	intervened bool
 	recoveries int
@@ -137,7 +139,11 @@ func (s *shop) musterOn(n *cluster.Node, line string) cluster.Output {
 	defer cancel()
 	out := n.MusterWith(ctx, fmt.Sprintf(shopStack, s.replicas, s.deploys, s.dbSetting, s.appSetting), strings.Fields(line)...)
 	s.notef("  muster %s: exit status %d %s", line, out.Status, strings.TrimSpace(out.Err))
-	for _, command := range restoreAdvice.FindAllString(out.Out+out.Err, -1) {
+	for _, match := range restoreAdvice.FindAllStringSubmatch(out.Out+out.Err, -1) {
+		command := match[1] + match[2]
+		if later := match[3]; later != "" && slices.Contains(s.restored, command) {
+			command = match[1] + later
+		}
 		if !slices.Contains(s.advice, command) {
 			s.advice = append(s.advice, command)
 		}

@@ -106,7 +106,7 @@ func (a Application) Record() map[string]string {
 		name := svc.GetSpec().GetName()
 		var settings []byte
 		for _, c := range svc.GetSpec().GetTask().GetContainers() {
-			record[strings.TrimSuffix(kindImage+"/"+name+"/"+c.GetName(), "/")] = ImageOf(svc, c)
+			record[imageKey(svc, c)] = ImageOf(svc, c)
 			settings = fmt.Appendf(settings, "%q %q %q\n", c.GetCommand(), c.GetArgs(), slices.Sorted(slices.Values(c.GetEnv())))
 		}
 		var files []string
@@ -121,6 +121,10 @@ func (a Application) Record() map[string]string {
 		addDigest(kindSettings+"/"+name, fmt.Appendf(settings, "%q", files))
 	}
 	return record
+}
+
+func imageKey(svc *clusterpb.Service, c *clusterpb.ContainerSpec) string {
+	return strings.TrimSuffix(kindImage+"/"+svc.GetSpec().GetName()+"/"+c.GetName(), "/")
 }
 
 // HadNoServices reports whether a backup was taken while its application had no services. It is false for the backup of
@@ -174,8 +178,12 @@ func fileKey(stackName string, f *clusterpb.ResolvedFile) string {
 
 // ImageOf returns the image of a container, with its digest if that is known.
 func ImageOf(svc *clusterpb.Service, c *clusterpb.ContainerSpec) string {
+	return imageAmong(svc.GetImages(), c)
+}
+
+func imageAmong(images []*clusterpb.ResolvedImage, c *clusterpb.ContainerSpec) string {
 	name, _, _ := strings.Cut(c.GetImage(), "@")
-	for _, i := range svc.GetImages() {
+	for _, i := range images {
 		if _, digest, pinned := strings.Cut(i.GetPinned(), "@"); pinned && i.GetImage() == c.GetImage() {
 			return name + "@" + digest
 		}

@@ -73,8 +73,8 @@ func (s *source) isUnchangedSinceChoice(st *state.State) bool {
 }
 
 // restoredRecord returns the record of the services that ran on a copy's restored data. It is nil if the current services
-// match those, or if the repository has no such record. Without services, it is also nil if the repository has a later
-// record, because the stack's other volumes may still have the data of that one.
+// match those or may have migrated the data, or if the repository has no such record. Without services, it is also nil if
+// the repository has a later record, because the stack's other volumes may still have the data of that one.
 func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *source, why occasion) (map[string]string, error) {
 	v, _ := st.Volume(m.name)
 	data := m.restoredData(st, why)
@@ -93,7 +93,8 @@ func (s *Scheduler) restoredRecord(ctx context.Context, st *state.State, m *sour
 	}
 	recorded := application.LastWithServices(list, list[i])
 	isRecorded := len(recorded.GetApplication()) > 0 && !application.HadNoServices(recorded)
-	isNeeded := application.Of(st, m.group...).Mismatch(recorded) != ""
+	current := application.Of(st, m.group...)
+	isNeeded := current.Mismatch(recorded) != "" && !current.MayMigrate(recorded, list[:i])
 	if data == withoutServices {
 		hadServices := func(b *nodepb.RepositoryBackup) bool { return !application.HadNoServices(b) }
 		isNeeded = !slices.ContainsFunc(list[i+1:], hadServices)

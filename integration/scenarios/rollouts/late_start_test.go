@@ -13,12 +13,18 @@ import (
 	"github.com/muster/muster/worker/executor/executortest"
 )
 
-// lateStartStack has two kinds of change that take a snapshot, both on the worker. The arguments are their tags.
+// lateStartStack has two kinds of change that take a snapshot. The arguments are the database's tag and role, and the job's tag.
 const lateStartStack = `
-x-worker: &worker {placement: {constraints: [node.role==worker]}}
 services:
-  db: {image: "db:%d", volumes: ["data:/data"], deploy: *worker, x-muster: {image_updates: {mode: notify}}}
-  migrate: {image: "app:%d", deploy: {<<: *worker, mode: replicated-job}, x-muster: {snapshot_before: [data]}}
+  db:
+    image: "db:%d"
+    volumes: ["data:/data"]
+    deploy: {placement: {constraints: [node.role==%s]}}
+    x-muster: {image_updates: {mode: notify}}
+  migrate:
+    image: "app:%d"
+    deploy: {mode: replicated-job, placement: {constraints: [node.role==worker]}}
+    x-muster: {snapshot_before: [data]}
 volumes: {data: {}}`
 
 // lateStartDelay is the duration of the pull and of the start of the second versions.
@@ -33,17 +39,21 @@ func isStarting(t *clusterpb.Task) bool {
 // withNewVersion calls f for each kind of change, shortly after its task has reached a phase.
 func withNewVersion(t *testing.T, isReached func(*clusterpb.Task) bool, f func(s scenario.ImageScene, service, snapshot string)) {
 	t.Helper()
-	for service, next := range map[string]string{"shop_db": fmt.Sprintf(lateStartStack, 2, 1), "shop_migrate": fmt.Sprintf(lateStartStack, 1, 2)} {
+	for service, files := range map[string]struct{ first, next string }{
+		"shop_db": {fmt.Sprintf(lateStartStack, 1, "worker", 1), fmt.Sprintf(lateStartStack, 2, "worker", 1)},
+		// The leader can prune this volume while the worker is cut off.
+		"shop_migrate": {fmt.Sprintf(lateStartStack, 1, "manager", 1), fmt.Sprintf(lateStartStack, 1, "manager", 2)},
+	} {
 		t.Run(service, func(t *testing.T) {
-			scenario.WithImageScene(t, cluster.Config{Managers: 1, Workers: 1}, func(s scenario.ImageScene) {
+			scenario.WithImageScene(t, cluster.Config{Managers: 1, Workers: 1, Mixed: true}, func(s scenario.ImageScene) {
 				s.Registry.Push("db:1", "db 1")
 				s.Script(s.Registry.Push("app:1", "code 1"), completes)
-				s.Run(fmt.Sprintf(lateStartStack, 1, 1), deployShop, 0, "")
+				s.Run(files.first, deployShop, 0, "")
 				slow := executortest.Behaviour{PrepareDelay: lateStartDelay, StartDelay: lateStartDelay}
 				s.Script(s.Registry.Push("db:2", "db 2"), slow)
 				s.Script(s.Registry.Push("app:2", "code 2"), slow)
 				time.Sleep(time.Minute)
-				s.Run(next, deployShop+" --detach", 0, "")
+				s.Run(files.next, deployShop+" --detach", 0, "")
 				svc := s.Service(service)
 				s.Eventually("the new task", func() bool {
 					return slices.ContainsFunc(s.Tasks(service), func(task *clusterpb.Task) bool {

@@ -107,6 +107,11 @@ func TestLostNodeRollsNoHealthyVersionBack(t *testing.T) {
 			time.Sleep(20 * time.Second)
 			s.Restart(s.Nodes["w1"])
 		},
+		"a reboot within the lease": func(s splitStack) {
+			s.Script("db:1", executortest.Behaviour{StartDelay: 90 * time.Second})
+			s.PowerOff(s.Nodes["w1"])
+			s.Restart(s.Nodes["w1"])
+		},
 		"a graceful reboot": func(s splitStack) {
 			if err := s.Nodes["w1"].ShutDown(time.Minute); err != nil {
 				s.T().Error(err)

@@ -34,6 +34,8 @@ type lossWatch struct {
 	resumedAt time.Time
 	// failingSince is set while a failure awaits its confirmation.
 	failingSince time.Time
+	// bootIDs has the last known boot ID of each node with a task.
+	bootIDs map[string]string
 }
 
 // observe updates the memory, and returns the losses up to the time of d.
@@ -44,8 +46,10 @@ func (w *lossWatch) observe(d deploy, contact Contact) (loss nodeLoss) {
 	contact = cached(contact)
 	loss.isConfirmed = !w.failingSince.IsZero()
 	var recoveredAt time.Time
-	for _, svc := range append(filter(d.neighbors, d.isServer), d.svc) {
-		h := d.hostsOf(svc, contact)
+	servers := append(filter(d.neighbors, d.isServer), d.svc)
+	rebooted := w.noteBoots(d, servers)
+	for _, svc := range servers {
+		h := d.hostsOf(svc, contact, rebooted)
 		lostUntil := later(w.lostUntil[svc.GetId()], h.lostAt)
 		// After a reboot, the old task seems to serve until its node reports it.
 		isRecovering := !h.lostAt.IsZero() || d.now.Sub(lostUntil) < guard.DefaultWarmUp
@@ -61,6 +65,22 @@ func (w *lossWatch) observe(d deploy, contact Contact) (loss nodeLoss) {
 	loss.gap = gap{period: period{end: later(w.resumedAt, recoveredAt)}, isOpen: len(loss.unserved) > 0}
 	loss.warmAt = recoveredAt.Add(guard.DefaultWarmUp)
 	return loss
+}
+
+// noteBoots returns the nodes of some services that have rebooted since the last call. A reboot that is shorter than the
+// node's lease does not mark it down.
+func (w *lossWatch) noteBoots(d deploy, services []*clusterpb.Service) (rebooted map[string]bool) {
+	known := w.bootIDs
+	w.bootIDs, rebooted = make(map[string]string), make(map[string]bool)
+	for _, svc := range services {
+		for _, t := range d.tasksOf(svc) {
+			n, _ := d.st.Node(t.GetNodeId())
+			was, is := known[n.GetId()], n.GetDescription().GetBootId()
+			w.bootIDs[n.GetId()] = is
+			rebooted[n.GetId()] = was != "" && is != was
+		}
+	}
+	return rebooted
 }
 
 // setFailing records whether a failure awaits its confirmation.
@@ -84,13 +104,13 @@ type hosts struct {
 	isUnserved bool
 }
 
-func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact) hosts {
+func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact, rebooted map[string]bool) hosts {
 	tasks, start := d.tasksOf(svc), d.svc.GetUpdate().GetStartedAt().AsTime()
 	h := hosts{heardAt: d.now, isUnserved: slices.ContainsFunc(tasks, lifecycle.Wanted)}
 	for _, t := range tasks {
 		n, _ := d.st.Node(t.GetNodeId())
 		last, resumed := contact(t.GetNodeId())
-		if lostAt := d.lostAt(n); hasRunDuring(t, period{start, lostAt}) {
+		if lostAt := d.lostAt(n, rebooted[n.GetId()]); hasRunDuring(t, period{start, lostAt}) {
 			h.lostAt = later(h.lostAt, lostAt)
 		}
 		if hasRunDuring(t, period{start, resumed}) {
@@ -108,12 +128,12 @@ func (d deploy) hostsOf(svc *clusterpb.Service, contact Contact) hosts {
 }
 
 // lostAt returns when a node was marked down, or the zero time. A host that shuts down stops its tasks earlier, so it is
-// lost now.
-func (d deploy) lostAt(n *clusterpb.Node) time.Time {
+// lost now, as is one that has just rebooted.
+func (d deploy) lostAt(n *clusterpb.Node, hasRebooted bool) time.Time {
 	switch {
 	case lifecycle.Down(n):
 		return n.GetStatus().GetSince().AsTime()
-	case n.GetDescription().GetStopping():
+	case n.GetDescription().GetStopping(), hasRebooted:
 		return d.now
 	}
 	return time.Time{}

@@ -11,31 +11,30 @@ import (
 
 // The first backup after a restore races with the services, which may migrate the data when they start.
 func TestBackupAfterARestoreRecordsTheReleaseThatCanUseItsData(t *testing.T) {
-	const withJob = "  migrate: {image: \"tool:1\", deploy: {mode: replicated-job}}\nvolumes: {data"
-	file := func(tag string, hasJob bool) string {
-		text := releasedStack
-		if hasJob {
-			text = strings.Replace(text, "volumes: {data", withJob, 1)
-		}
+	const job = `  tool: {image: "tool:1", deploy: {mode: replicated-job}`
+	file := func(tag, extra string) string {
+		text := strings.Replace(releasedStack, "\nvolumes:", "\n"+extra+"\nvolumes:", 1)
 		return strings.ReplaceAll(text, `:1"`, ":"+tag+`"`)
 	}
 	for name, c := range map[string]struct {
 		// backedUp is the release of the restored backup, and current the one that runs during the restore.
 		backedUp, current, want string
-		hasJob                  bool
+		// extra is another service.
+		extra string
 	}{
 		"later release":   {backedUp: "2", current: "3", want: "nginx:3"},
 		"earlier release": {backedUp: "2", current: "1", want: "nginx:2"},
-		"migration job":   {backedUp: "2", current: "3", want: "nginx:2", hasJob: true},
+		"migration job":   {backedUp: "2", current: "3", want: "nginx:2", extra: job + "}"},
+		"scheduled job":   {backedUp: "2", current: "3", want: "nginx:3", extra: job + `, x-muster: {job: {schedule: "0 4 * * *"}}}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withReleasedStack(t, func(o *restoreOperator) {
 				for _, tag := range []string{"2", "3"} {
 					o.Script("tool:"+tag, executortest.Behaviour{ExitAfter: time.Second})
 				}
-				o.RunWithInput("m1", file(c.backedUp, c.hasJob), "stack deploy -c - shop", 0, "")
+				o.RunWithInput("m1", file(c.backedUp, c.extra), "stack deploy -c - shop", 0, "")
 				o.backUpLater("shop_data")
-				o.RunWithInput("m1", file(c.current, c.hasJob), "stack deploy -c - shop", 0, "")
+				o.RunWithInput("m1", file(c.current, c.extra), "stack deploy -c - shop", 0, "")
 				o.muster("backup restore -y shop_data", 0, "does not match")
 				time.Sleep(time.Minute)
 				o.do("stack rm --volumes shop")

@@ -6,12 +6,14 @@ import (
 	"time"
 
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	nodepb "github.com/muster/muster/proto/node/v1"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
 
 // MayMigrate reports whether the application may upgrade the data of a backup just by starting: it differs only by later
-// images, and no job has one of them. earlier are the backups from before b.
+// images, and no job without a schedule has one of them. earlier are the backups from before b.
 func (a Application) MayMigrate(b *nodepb.RepositoryBackup, earlier []*nodepb.RepositoryBackup) bool {
 	withCurrentImages, hasLaterImage := maps.Clone(b.GetApplication()), false
 	for _, svc := range a.services {
@@ -23,7 +25,8 @@ func (a Application) MayMigrate(b *nodepb.RepositoryBackup, earlier []*nodepb.Re
 			}
 			ranOn := func(other *nodepb.RepositoryBackup) bool { return isSameImage(other.GetApplication()[key], image) }
 			isEarlier := slices.ContainsFunc(earlier, ranOn) || hadImageBefore(svc, image, b.GetAt().AsTime())
-			if isEarlier || spec.IsJob(svc.GetSpec()) {
+			isMigration := spec.IsJob(svc.GetSpec()) && !job.IsScheduled(svc.GetSpec())
+			if isEarlier || isMigration {
 				return false
 			}
 			withCurrentImages[key], hasLaterImage = image, true
@@ -36,7 +39,7 @@ func (a Application) MayMigrate(b *nodepb.RepositoryBackup, earlier []*nodepb.Re
 func isSameImage(a, b string) bool { return len(ImageDifference("", a, b)) == 0 }
 
 func hadImageBefore(svc *clusterpb.Service, image string, at time.Time) bool {
-	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool {
+	return slices.ContainsFunc(append(slices.Clip(svc.GetHistory()), rollout.Present(svc)), func(r *clusterpb.SpecRecord) bool {
 		hasImage := func(c *clusterpb.ContainerSpec) bool { return isSameImage(imageAmong(r.GetImages(), c), image) }
 		return r.GetCreatedAt().AsTime().Before(at) && slices.ContainsFunc(r.GetSpec().GetTask().GetContainers(), hasImage)
 	})

@@ -41,7 +41,7 @@ func Met(svc *clusterpb.Service, c dependency.Cluster) []string {
 // RolledBack returns a prerequisite of a service that has completed a rollback, or nil. No wait can meet it. A service
 // whose rollout is over, as after a restart, waits for nothing.
 func RolledBack(svc *clusterpb.Service, c dependency.Cluster) *clusterpb.Service {
-	if !isJob(svc) && rollout.IsOver(svc.GetUpdate().GetState()) {
+	if state := svc.GetUpdate().GetState(); rollout.IsOver(state) && !rollout.HasNone(state) {
 		return nil
 	}
 	for _, name := range svc.GetPrerequisites().GetServices() {

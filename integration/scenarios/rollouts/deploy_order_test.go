@@ -421,7 +421,18 @@ func TestAdviceAfterSeveralAttemptsNamesTheFirstAndLastSnapshots(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.Run(file(3), deployShop, command.ExitRolledBack, "")
 		snapshots := s.Snapshots()
-		s.Run("", "findings", 0, "restore shop_data "+snapshots[0]+" (if you have restored that snapshot before, use "+snapshots[1]+" instead)")
+		s.Run("", "findings", 0, "restore shop_data "+snapshots[0]+" (if you restored that snapshot before the last update, use "+snapshots[1]+" instead)")
+	})
+}
+
+func TestNewServiceThatWaitsForARolledBackOneIsAStoppedDeploy(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		const first = `services: {db: {image: "db:%d", ` + rollsBack + `}%s}`
+		s.Run(fmt.Sprintf(first, 1, ""), "stack deploy -q -c - blog", 0, "")
+		s.Script(s.Registry.Push("db:2", "broken"), cannotStart)
+		s.Run(fmt.Sprintf(first, 2, `, web: {image: "app:1", depends_on: [db]}`), "stack deploy -q -c - blog", command.ExitRolledBack, "")
+		time.Sleep(time.Minute)
+		s.Run("", "findings", 0, "stack blog is partly deployed")
 	})
 }
 

@@ -78,6 +78,7 @@ func TestRollbackHoldsTheSnapshotOfAnUnreportedStart(t *testing.T) {
 				s.Heal(s.Nodes["w1"])
 				time.Sleep(10 * time.Minute)
 				s.Run("", "volume snapshot ls --format {{.Name}}={{.Held}} shop_data", 0, snapshot+"=true")
+				s.ExpectNo("service why "+service, "before the last update") // the rollback's own snapshot may be damaged
 			})
 		})
 	}

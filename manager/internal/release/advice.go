@@ -26,8 +26,8 @@ type Restore struct {
 type candidate struct {
 	Snapshot
 
-	// later is the service's newest snapshot, if this one is older and held. The user may then have restored this one
-	// already, and removed it. The state records neither.
+	// later is the snapshot from before the service's last update, if that is another one. The user may then have restored
+	// this one in between, and removed it. The state records neither.
 	later string
 	// isUnstarted is set if the change is the current version, which has not reported a start.
 	isUnstarted bool
@@ -40,8 +40,10 @@ func candidateSince(st *state.State, svc *clusterpb.Service, since time.Time) (_
 		return candidate{}, false
 	}
 	c := candidate{Snapshot: list[0]}
-	if len(list) > 1 && slices.Contains(svc.GetHeldSnapshots(), c.Name) {
-		c.later = list[len(list)-1].Name
+	for _, s := range list[1:] {
+		if !s.precedesRollback {
+			c.later = s.Name
+		}
 	}
 	precedesCurrent := recordBefore(svc, svc.GetSpecVersion()).GetSnapshot() == c.Name
 	c.isUnstarted = precedesCurrent && !imageupdate.HasStarted(svc, st.TasksOf(svc.GetId()))
@@ -54,8 +56,8 @@ func caveatOf(name string, all []candidate) string {
 	last := slices.MaxFunc(sharing, func(a, b candidate) int { return cmp.Compare(a.later, b.later) })
 	switch {
 	case last.later != "":
-		return " (if you have restored that snapshot before, use " + last.later + " instead)"
-	case !slices.ContainsFunc(sharing, func(c candidate) bool { return !c.isUnstarted }):
+		return " (if you restored that snapshot before the last update, use " + last.later + " instead)"
+	case !slices.ContainsFunc(all, func(c candidate) bool { return !c.isUnstarted }): // another one may have the same volume
 		return " (only if the new version has started, which no node has reported)"
 	}
 	return ""

@@ -141,6 +141,8 @@ type Snapshot struct {
 	Unused bool
 	// spec has selected the volumes.
 	spec *clusterpb.ServiceSpec
+	// precedesRollback is set if the snapshot has the data that a reverted version has left.
+	precedesRollback bool
 }
 
 // Snapshots returns the snapshots in a service's history, oldest first.
@@ -156,7 +158,10 @@ func Snapshots(svc *clusterpb.Service) (list []Snapshot) {
 		next := all[i+1]
 		isReverted := next.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK
 		unused := isReverted && !slices.Contains(svc.GetHeldSnapshots(), r.GetSnapshot())
-		list = append(list, Snapshot{Name: r.GetSnapshot(), At: next.GetCreatedAt().AsTime(), Unused: unused, spec: selectingSpec(all[i+1:])})
+		list = append(list, Snapshot{
+			Name: r.GetSnapshot(), At: next.GetCreatedAt().AsTime(), Unused: unused, spec: selectingSpec(all[i+1:]),
+			precedesRollback: r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_ROLLED_BACK,
+		})
 	}
 	return list
 }

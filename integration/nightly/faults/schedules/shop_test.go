@@ -76,7 +76,7 @@ var (
 	}
 	// shopFollowers has the service whose image updates move each tag.
 	shopFollowers = map[string]string{"db:1": "shop_db", "app:1": "shop_web", "notes:1": "shop_notes"}
-	restoreAdvice = regexp.MustCompile(`(backup restore (?:--node \w+ )?shop_data )([\w.-]+\d)(?:"? \(if you have restored that snapshot before, use (\S+))?`)
+	restoreAdvice = regexp.MustCompile(`(backup restore (?:--node \w+ )?shop_data )([\w.-]+\d)(?:"? \(if you restored that snapshot before the last update, use (\S+))?`)
 )
 
 // shop is a test cluster (see trial) that runs shopStack.

@@ -433,6 +433,8 @@ func TestNewServiceThatWaitsForARolledBackOneIsAStoppedDeploy(t *testing.T) {
 		s.Run(fmt.Sprintf(first, 2, `, web: {image: "app:1", depends_on: [db]}`), "stack deploy -q -c - blog", command.ExitRolledBack, "")
 		time.Sleep(time.Minute)
 		s.Run("", "findings", 0, "stack blog is partly deployed")
+		s.Run("", "stack rollback -q blog", 0, "")
+		s.ExpectNo("findings", "version-split")
 	})
 }
 

@@ -53,7 +53,7 @@ func (s *shop) deployFaults() []fault {
 // would replace a damaging version before it has run.
 func (s *shop) editApp(image shopImage) {
 	s.intervened = true
-	if s.releasesDamage() {
+	if s.latest.damages || s.hasPendingDamage() {
 		s.reruns++
 	} else {
 		s.failDownloads(nil)
@@ -65,11 +65,11 @@ func (s *shop) editApp(image shopImage) {
 	}
 }
 
-// releasesDamage reports whether this schedule may run a damaging migration. A blocked rollout can postpone that of an
-// earlier schedule.
-func (s *shop) releasesDamage() (is bool) {
-	s.rows.between(func() { is = s.latest.damages || s.rows.damaging[s.pinnedApp] || s.rows.damagedBy != "" })
-	return is
+// hasPendingDamage reports whether a damaging migration has yet to run, or to be undone. A blocked rollout can postpone it
+// to a later schedule.
+func (s *shop) hasPendingDamage() (has bool) {
+	s.rows.between(func() { has = s.rows.damaging[s.pinnedApp] || s.rows.damagedBy != "" })
+	return has
 }
 
 // startMigration deploys a new version, and returns when a migration runs.

@@ -100,7 +100,7 @@ type shop struct {
 	advice []string
 	// restored has the restore commands that have run.
 	restored []string
-	// intervened is set if a command has changed a service during this schedule's release.
+	// intervened is set if a command has changed a service during this schedule's release, or a pending one.
 	intervened bool
 	recoveries int
 }
@@ -218,7 +218,8 @@ func (s *shop) faults() []fault {
 func (s *shop) release(r *rand.Rand, image shopImage) error {
 	var earlier []string
 	s.rows.between(func() { earlier = slices.Clone(s.rows.orders) })
-	s.advice, s.intervened, s.reruns = nil, false, 0
+	s.advice, s.reruns = nil, 0
+	s.intervened = s.intervened && s.hasPendingDamage()
 	s.push(image)
 	switch r.IntN(4) {
 	case 0:

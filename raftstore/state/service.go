@@ -237,7 +237,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		tx.liftGuards(old, svc)
 	}
 	svc.ImageGroup = imageGroupAfter(svc, p)
-	if p.GetSnapshot() != "" && order.AwaitsFirstRun(old, tx.tasks.with(taskByService, old.GetId())) {
+	if p.GetSnapshot() != "" && order.AwaitsFirstRun(tx.cluster.one(), old, tx.tasks.with(taskByService, old.GetId())) {
 		replaceUnusedSnapshot(old, svc, p.GetSnapshot())
 	}
 	set(tx, &tx.services, svc)

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/containerd/errdefs"
+
 	"github.com/muster/muster/cli/command"
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/integration/internal/scenario"
@@ -403,6 +405,31 @@ func TestJobThatHasWaitedGetsACurrentSnapshot(t *testing.T) {
 				s.Run(file(fix), deployShop, 0, "")
 				if restore := s.RestoreIn("stack rollback -q shop"); !strings.Contains(restore, hour) {
 					t.Errorf("got %q, want a snapshot from the hour %s", restore, hour)
+				}
+			})
+		})
+	}
+}
+
+func TestRetriedJobGetsACurrentSnapshotOnlyIfItNeverStarted(t *testing.T) {
+	file := strings.Replace(application{code: 2}.String(), "command: migrate,", "command: migrate, x-muster: {snapshot_before: [data]},", 1)
+	for name, c := range map[string]struct {
+		first     executortest.Behaviour
+		isRenewed bool
+	}{
+		"failed download":  {executortest.Behaviour{PrepareErr: errdefs.ErrUnavailable}, true},
+		"failed migration": {exitsWithError, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withApplication(t, 1, application{}, func(s appScene) {
+				s.push(2, c.first, works, works)
+				s.Run(file, deployShop, command.ExitFailure, "")
+				first := s.Snapshots()[0]
+				time.Sleep(10 * time.Minute)
+				s.push(2, completes, works, works)
+				s.Run(file, deployShop, 0, "")
+				if restore := s.RestoreIn("stack rollback -q shop"); strings.HasSuffix(restore, first) == c.isRenewed {
+					t.Errorf("got %q after the first snapshot %s", restore, first)
 				}
 			})
 		})

@@ -4,6 +4,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/image/imageupdate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/lifecycle"
@@ -18,9 +19,11 @@ func KeepsFailing(t *clusterpb.Task) bool {
 	return max(t.GetRestarted(), t.GetStatus().GetRestarted()) >= maxRestarts
 }
 
-// AwaitsFirstRun reports whether a job waits for prerequisites, and its current version has never started.
-func AwaitsFirstRun(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
-	return isJob(svc) && svc.GetPrerequisites() != nil && !imageupdate.HasStarted(svc, tasks)
+// AwaitsFirstRun reports whether a job's current version has never started, and waits for prerequisites or for a deploy to
+// retry it.
+func AwaitsFirstRun(c *clusterpb.Cluster, svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
+	awaitsRetry := imageupdate.HasFailedRun(svc) && feature.OrderedDeploys.In(c)
+	return isJob(svc) && (svc.GetPrerequisites() != nil || awaitsRetry) && !imageupdate.HasStarted(svc, tasks)
 }
 
 // IsAtWork reports whether stopping a job's tasks could interrupt its work. A task that waits for a node or for its restart

@@ -33,12 +33,13 @@ func (p *planner) renewSnapshots() {
 		if isWritten || len(svc.GetSpec().GetJob().GetSnapshotBefore()) == 0 {
 			continue
 		}
-		if old, _ := p.before.Service(svc.GetId()); order.AwaitsFirstRun(old, p.before.TasksOf(old.GetId())) {
-			p.change.Services = append(p.change.Services, &raftpb.PutService{
+		if old, _ := p.before.Service(svc.GetId()); order.AwaitsFirstRun(p.before.Cluster(), old, p.before.TasksOf(old.GetId())) {
+			p.renewals = append(p.renewals, &raftpb.PutService{
 				Id: old.GetId(), Version: old.GetVersion(), Spec: old.GetSpec(), Images: old.GetImages(), Restarts: old.GetRestarts(),
 			})
 		}
 	}
+	p.change.Services = append(p.change.Services, p.renewals...)
 }
 
 // isOrphan reports whether a service stays in the stack although the files no longer declare it. Nothing waits for such a

@@ -56,6 +56,8 @@ type planner struct {
 	toConfirm []string
 	// runningJobs must end before the change can be written.
 	runningJobs []string
+	// renewals are the writes that only give a job a current snapshot.
+	renewals []*raftpb.PutService
 	// rejected are the tags that keep their digests because the latest ones were rolled back.
 	rejected []string
 	// kept are all tags that keep their digests although they have moved. undone are those whose builds were rolled back.

@@ -66,7 +66,7 @@ func (p *planner) withKeptContent() (*clusterpb.ObjectSet, error) {
 
 // finishUnchanged completes a plan that changes no object. A new source, such as an edited comment, replaces that of the
 // current revision, and so do new inputs. A new revision would make the next rollback do nothing. The plan also ends the
-// waits for a service that has just left the files.
+// waits for a service that has just left the files, and renews the snapshots of the jobs that have not started.
 func (p *planner) finishUnchanged(report *controlpb.StackPlan) *Plan {
 	present := stack.Present(p.record)
 	report.Revision, report.Unchanged = present.GetNumber(), true
@@ -78,9 +78,9 @@ func (p *planner) finishUnchanged(report *controlpb.StackPlan) *Plan {
 	if !proto.Equal(p.next.GetInputs(), present.GetInputs()) {
 		change.Inputs = p.next.GetInputs()
 	}
-	change.Prerequisites = p.prerequisitesWithoutOrphans()
+	change.Prerequisites, change.Services = p.prerequisitesWithoutOrphans(), p.renewals
 	report.SourceOnly = present != nil && (change.GetSource() != nil || change.GetInputs() != nil)
-	if report.GetSourceOnly() || len(change.GetPrerequisites()) > 0 {
+	if report.GetSourceOnly() || len(change.GetPrerequisites()) > 0 || len(p.renewals) > 0 {
 		plan.Change = state.ChangeStack(change)
 	}
 	return plan

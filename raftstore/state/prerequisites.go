@@ -111,9 +111,11 @@ func imageGroupAfter(svc *clusterpb.Service, p *raftpb.PutService) *clusterpb.Im
 	return &clusterpb.ImageGroup{Name: p.GetImageGroup(), SpecVersion: svc.GetSpecVersion()}
 }
 
-// replaceUnusedSnapshot gives a job whose run has waited a newer snapshot instead of the one from before that wait. Restoring
-// the older one would discard more writes. svc replaces old, and may be modified.
+// replaceUnusedSnapshot drops the snapshot from before a job's version that has not started, because restoring it would
+// discard more writes than the newer one. That one takes its place, unless it precedes another version. svc replaces old,
+// and may be modified.
 func replaceUnusedSnapshot(old, svc *clusterpb.Service, name string) {
+	isRenewal := svc.GetSpecVersion() == old.GetSpecVersion()
 	svc.History = slices.Clone(svc.GetHistory())
 	unused := &svc.InitialSnapshot
 	for i, r := range svc.GetHistory() {
@@ -121,9 +123,12 @@ func replaceUnusedSnapshot(old, svc *clusterpb.Service, name string) {
 		svc.History[i] = r
 		if r.GetSpecVersion() < old.GetSpecVersion() {
 			unused = &r.Snapshot
-		} else {
+		} else if isRenewal {
 			r.Snapshot = ""
 		}
 	}
-	*unused = name
+	*unused = ""
+	if isRenewal {
+		*unused = name
+	}
 }

@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -424,16 +425,34 @@ func TestRetriedJobGetsACurrentSnapshotOnlyIfItNeverStarted(t *testing.T) {
 			withApplication(t, 1, application{}, func(s appScene) {
 				s.push(2, c.first, works, works)
 				s.Run(file, deployShop, command.ExitFailure, "")
-				first := s.Snapshots()[0]
+				s.Run(file, deployShop, command.ExitFailure, "")
+				earlier := s.Snapshots()
 				time.Sleep(10 * time.Minute)
 				s.push(2, completes, works, works)
 				s.Run(file, deployShop, 0, "")
-				if restore := s.RestoreIn("stack rollback -q shop"); strings.HasSuffix(restore, first) == c.isRenewed {
-					t.Errorf("got %q after the first snapshot %s", restore, first)
+				advised := strings.TrimPrefix(s.RestoreIn("stack rollback -q shop"), "backup restore shop_data ")
+				if slices.Contains(earlier, advised) == c.isRenewed {
+					t.Errorf("got %s after the snapshots %q", advised, earlier)
 				}
 			})
 		})
 	}
+}
+
+func TestFailedMigrationAfterAFailedDownloadHoldsItsSnapshot(t *testing.T) {
+	file := func(code int) string {
+		return strings.Replace(application{code: code}.String(), "command: migrate,", "command: migrate, x-muster: {snapshot_before: [data]},", 1)
+	}
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(2, executortest.Behaviour{PrepareErr: errdefs.ErrUnavailable}, works, works)
+		s.push(3, exitsWithError, works, works)
+		s.push(4, completes, works, works)
+		s.Run(file(2), deployShop, command.ExitFailure, "")
+		s.Run(file(3), deployShop, command.ExitFailure, "")
+		needed := s.Snapshots()[1]
+		s.Run(file(4), deployShop, 0, "")
+		s.Run("", "volume snapshot ls --format {{.Name}}={{.Held}} shop_data", 0, needed+"=true")
+	})
 }
 
 // The first version of the job has no snapshot_before, so neither has the job after its rollback.

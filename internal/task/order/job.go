@@ -7,6 +7,7 @@ import (
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/image/imageupdate"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
 )
@@ -22,8 +23,31 @@ func KeepsFailing(t *clusterpb.Task) bool {
 // AwaitsFirstRun reports whether a job's current version has never started, and waits for prerequisites or for a deploy to
 // retry it.
 func AwaitsFirstRun(c *clusterpb.Cluster, svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
-	awaitsRetry := imageupdate.HasFailedRun(svc) && feature.OrderedDeploys.In(c)
+	awaitsRetry := feature.OrderedDeploys.In(c) && hasOnlyFailedRuns(svc) && !mayHaveStarted(svc, tasks)
 	return isJob(svc) && (svc.GetPrerequisites() != nil || awaitsRetry) && !imageupdate.HasStarted(svc, tasks)
+}
+
+// hasOnlyFailedRuns reports whether the run of a job's last change is on record, and has failed like all later ones.
+func hasOnlyFailedRuns(svc *clusterpb.Service) bool {
+	for _, run := range slices.Backward(svc.GetJob().GetRuns()) {
+		if run.GetState() != job.Failed {
+			return false
+		}
+		if run.GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE || run.GetTrigger() == clusterpb.JobRun_TRIGGER_CREATE {
+			return true
+		}
+	}
+	return false
+}
+
+// mayHaveStarted reports whether a node got a task of the current version, and has not reported that it never started.
+func mayHaveStarted(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
+	for t := range tasks {
+		if t.GetSpecVersion() == svc.GetSpecVersion() && t.GetNodeId() != "" && !imageupdate.NeverStarted(t) {
+			return true
+		}
+	}
+	return false
 }
 
 // IsAtWork reports whether stopping a job's tasks could interrupt its work. A task that waits for a node or for its restart

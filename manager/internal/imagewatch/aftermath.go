@@ -3,7 +3,6 @@ package imagewatch
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/muster/muster/internal/wait"
@@ -33,9 +32,9 @@ func (w *Watcher) aftermath(st *state.State, svc *clusterpb.Service) (jobs []job
 			Run:   func(ctx context.Context) error { return w.storeHolds(ctx, svc) },
 		})
 	}
-	if len(release.Snapshots(svc)) > 0 && !release.IsBusy(svc) {
+	if all := release.Snapshots(svc); len(all) > 0 && !release.IsBusy(svc) {
 		jobs = append(jobs, job.Job{
-			Queue: "snapshots of " + svc.GetId(), Version: strconv.FormatUint(svc.GetSpecVersion(), 10),
+			Queue: "snapshots of " + svc.GetId(), Version: fmt.Sprint(svc.GetSpecVersion(), all[len(all)-1].Name),
 			Retry: wait.Exact(time.Minute, time.Hour),
 			Run:   func(ctx context.Context) error { return w.prune(ctx, svc.GetId()) },
 		})

@@ -30,7 +30,8 @@ func (p *planner) orderServices() error {
 func (p *planner) renewSnapshots() {
 	for _, svc := range state.StackServices(p.trial, p.request.GetStack()) {
 		isWritten := slices.ContainsFunc(p.change.GetServices(), func(put *raftpb.PutService) bool { return put.GetId() == svc.GetId() })
-		if isWritten || len(svc.GetSpec().GetJob().GetSnapshotBefore()) == 0 {
+		staysIdle := p.isOrphan(svc) || svc.GetPausedToZero()
+		if isWritten || staysIdle || len(svc.GetSpec().GetJob().GetSnapshotBefore()) == 0 {
 			continue
 		}
 		if old, _ := p.before.Service(svc.GetId()); order.AwaitsFirstRun(p.before.Cluster(), old, p.before.TasksOf(old.GetId())) {

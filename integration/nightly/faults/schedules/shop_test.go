@@ -247,8 +247,14 @@ func (s *shop) release(r *rand.Rand, image shopImage) error {
 	if err := s.check(earlier); err != nil {
 		return err
 	}
-	if image.exitsIn == "shop_db" && r.IntN(3) > 0 {
-		s.withdrawDatabase()
+	if image.exitsIn != "shop_db" || r.IntN(3) == 0 {
+		return nil
+	}
+	s.rows.between(func() { earlier = slices.Clone(s.rows.orders) })
+	s.withdrawDatabase()
+	if s.hasPendingDamage() { // that deploy has run a migration that was waiting
+		s.intervened = true
+		return s.check(earlier)
 	}
 	return nil
 }

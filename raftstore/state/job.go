@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/api/feature"
+	"github.com/muster/muster/internal/task/order"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -61,6 +62,25 @@ func (tx *tx) jobAfterPut(old, svc *clusterpb.Service, rollback bool) *clusterpb
 		job.Reopen(svc.GetSpec().GetJob(), job.Current(status), tx.now)
 	}
 	return status
+}
+
+// recordIncompleteRun marks the version of a job that svc replaces before any of its runs has completed. A rollback would
+// otherwise return to it, and start the code that was waiting for it. It modifies the records that rollout.Record has
+// copied.
+func (tx *tx) recordIncompleteRun(old, svc *clusterpb.Service) {
+	isReplaced := svc.GetSpecVersion() != old.GetSpecVersion() && !job.IsScheduled(old.GetSpec())
+	if !isReplaced || !order.HasNeverCompleted(old) || !feature.OrderedDeploys.In(tx.cluster.one()) {
+		return
+	}
+	outcome := clusterpb.SpecRecord_OUTCOME_INTERRUPTED
+	if job.Current(old.GetJob()).GetState() == job.Failed {
+		outcome = clusterpb.SpecRecord_OUTCOME_FAILED
+	}
+	for _, r := range svc.GetHistory() {
+		if r.GetSpecVersion() == old.GetSpecVersion() && r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_UNSPECIFIED {
+			r.Outcome = outcome
+		}
+	}
 }
 
 // closeForRollback leaves a job without work after a rollback. The restored spec has had its run, and an old migration

@@ -303,6 +303,7 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	if old.GetSpec() != nil && !svc.GetRepeatedSpec() {
 		svc.History = rollout.Record(old, svc.GetSpecVersion(), next.GetRollback())
 		svc.History[len(svc.History)-1].Snapshot = next.GetSnapshot()
+		tx.recordIncompleteRun(old, svc)
 	}
 	return svc, nil
 }

@@ -234,6 +234,11 @@ func TestFirstDeployStartsNoCodeWithoutItsMigration(t *testing.T) {
 func TestRollbackOfAFailedJobReleasesNoCode(t *testing.T) {
 	for name, release := range map[string]func(appScene){
 		"deploy": func(s appScene) { s.Run(application{code: 2}.String(), deployShop, command.ExitFailure, "") },
+		"two deploys": func(s appScene) {
+			s.push(3, exitsWithError, works, works)
+			s.Run(application{code: 2}.String(), deployShop, command.ExitFailure, "")
+			s.Run(application{code: 3}.String(), deployShop, command.ExitFailure, "")
+		},
 		"updates": func(s appScene) {
 			s.Run("", "service update -q --image app:2 shop_migrate", command.ExitFailure, "")
 			s.Run("", "service update -d --image app:2 shop_web", 0, "")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/lifecycle"
@@ -23,18 +24,20 @@ func KeepsFailing(t *clusterpb.Task) bool {
 // AwaitsFirstRun reports whether a job's current version has never started, and waits for prerequisites or for a deploy to
 // retry it.
 func AwaitsFirstRun(c *clusterpb.Cluster, svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
-	awaitsRetry := feature.OrderedDeploys.In(c) && hasOnlyFailedRuns(svc) && !mayHaveStarted(svc, tasks)
+	hasFailed := job.Current(svc.GetJob()).GetState() == job.Failed && HasNeverCompleted(svc)
+	awaitsRetry := feature.OrderedDeploys.In(c) && hasFailed && !mayHaveStarted(svc, tasks)
 	return isJob(svc) && (svc.GetPrerequisites() != nil || awaitsRetry) && !imageupdate.HasStarted(svc, tasks)
 }
 
-// hasOnlyFailedRuns reports whether the run of a job's last change is on record, and has failed like all later ones.
-func hasOnlyFailedRuns(svc *clusterpb.Service) bool {
+// HasNeverCompleted reports whether no run has completed since a job's last change. It is false if the run of that change is
+// no longer on record, and after a rollback, which starts no run.
+func HasNeverCompleted(svc *clusterpb.Service) bool {
 	for _, run := range slices.Backward(svc.GetJob().GetRuns()) {
-		if run.GetState() != job.Failed {
+		if run.GetState() == job.Completed {
 			return false
 		}
 		if run.GetTrigger() == clusterpb.JobRun_TRIGGER_UPDATE || run.GetTrigger() == clusterpb.JobRun_TRIGGER_CREATE {
-			return true
+			return !version.IsRestored(svc)
 		}
 	}
 	return false

@@ -49,7 +49,7 @@ var topics = []struct {
 		"stopped":                    "It was stopped on request.",
 		"task-stuck":                 "A start has made no progress for 40 s (5 minutes once a process runs), or a stop is 40 s overdue.",
 		"unhealthy":                  "The health check fails.",
-		"version-split":              "Services of a stack have the same tag, but run different versions of it.",
+		"version-split":              "Services of a stack have the same tag, but run different versions of it. Or a deploy has stopped halfway, because a service that others wait for was rolled back.",
 		"volume-elsewhere":           "The volume's node cannot run the task.",
 		"volume-unavailable":         "The volume is in use, was on a removed node, or has several [copies](../guides/recovery.md#choose-between-volume-copies).",
 		"wrong-command":              "The command cannot be executed, or a shell exits with 126 or 127.",

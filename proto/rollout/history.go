@@ -114,12 +114,16 @@ func isFullyRolledOut(r *clusterpb.SpecRecord) bool {
 }
 
 // FellShort reports whether the rollout to specVersion is paused, or ended without reaching all
-// slots. It is false for a rollout that is no longer in the history.
+// slots. It is false for a rollout that is no longer in the history. For a job, only a rollback counts, because a restart
+// may have completed the run.
 func FellShort(svc *clusterpb.Service, specVersion uint64) bool {
 	if svc.GetSpecVersion() == specVersion {
 		return IsPaused(svc.GetUpdate().GetState())
 	}
-	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool { return r.GetSpecVersion() == specVersion && !isFullyRolledOut(r) })
+	return slices.ContainsFunc(svc.GetHistory(), func(r *clusterpb.SpecRecord) bool {
+		isIncomplete := r.GetOutcome() == wasRolledBack || svc.GetJob() == nil && !isFullyRolledOut(r)
+		return r.GetSpecVersion() == specVersion && isIncomplete
+	})
 }
 
 // trim drops the oldest record if there are too many. If that record is the rollback target for specVersion, trim

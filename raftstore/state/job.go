@@ -68,8 +68,9 @@ func (tx *tx) jobAfterPut(old, svc *clusterpb.Service, rollback bool) *clusterpb
 // otherwise return to it, and start the code that was waiting for it. It modifies the records that rollout.Record has
 // copied.
 func (tx *tx) recordIncompleteRun(old, svc *clusterpb.Service) {
-	isReplaced := svc.GetSpecVersion() != old.GetSpecVersion() && !job.IsScheduled(old.GetSpec())
-	if !isReplaced || !order.HasNeverCompleted(old) || !feature.OrderedDeploys.In(tx.cluster.one()) {
+	isReplaced := svc.GetSpecVersion() != old.GetSpecVersion()
+	runsOnce := !job.IsScheduled(old.GetSpec()) && !spec.IsGlobal(old.GetSpec()) // a new node reopens a global job's run
+	if !isReplaced || !runsOnce || !order.HasNeverCompleted(old) || !feature.OrderedDeploys.In(tx.cluster.one()) {
 		return
 	}
 	outcome := clusterpb.SpecRecord_OUTCOME_INTERRUPTED

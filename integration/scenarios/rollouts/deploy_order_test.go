@@ -258,6 +258,20 @@ func TestRollbackOfAFailedJobReleasesNoCode(t *testing.T) {
 	}
 }
 
+func TestStackRollbackReturnsToARevisionWhoseJobWasRestarted(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(2, exitsWithError, works, works)
+		s.Run(application{code: 2}.String(), deployShop, command.ExitFailure, "")
+		s.push(2, completes, works, works)
+		s.Run("", "service restart -q shop_migrate", 0, "")
+		time.Sleep(time.Minute)
+		s.push(3, completes, works, works)
+		s.Run(application{code: 3}.String(), deployShop, 0, "")
+		s.Run("", "stack rollback -q shop", 0, "")
+		s.expectServing("app:2", "web", "worker")
+	})
+}
+
 func TestFailedDatabaseStopsTheRestOfTheDeploy(t *testing.T) {
 	withApplication(t, 1, application{}, func(s appScene) {
 		s.push(2, completes, works, works)

@@ -134,7 +134,10 @@ func (r response) isUnavailable() bool {
 func (t trial) withoutWarmUp() evidence {
 	e, warmAt := t.evidence, t.newestStart.Add(t.warmUp)
 	if !isFailed(t.stored) {
-		e.next = without(e.next, func(r response) bool { return r.isUnavailable() && t.now.Add(-r.age).Before(warmAt) })
+		e.next = without(e.next, func(r response) bool {
+			isTypicalOfStart := r.isUnavailable() || r.isLost()
+			return isTypicalOfStart && t.now.Add(-r.age).Before(warmAt)
+		})
 	}
 	return e
 }

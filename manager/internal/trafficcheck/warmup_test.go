@@ -271,6 +271,9 @@ func TestWarmUpAfterTheCompletionStartsNoRegression(t *testing.T) {
 		"503 of a young task": {http.StatusServiceUnavailable, 20 * time.Second, false},
 		"503 of an old task":  {http.StatusServiceUnavailable, time.Minute, true},
 		"500 of a young task": {http.StatusInternalServerError, 20 * time.Second, true},
+
+		"a young task refuses connections": {0, 20 * time.Second, false},
+		"an old task refuses connections":  {0, time.Minute, true},
 	} {
 		next := slices.Concat(good, slices.Repeat([]response{{age: time.Second, failed: true, status: tt.status}}, 20))
 		completed := trial{allowance: allowance{warmUp: guard.DefaultWarmUp}, stored: &clusterpb.TrafficVerdict{Result: passed}, now: time.Unix(1e9, 0)}

@@ -34,8 +34,8 @@ type lossWatch struct {
 	resumedAt time.Time
 	// failingSince is set while a failure awaits its confirmation.
 	failingSince time.Time
-	// bootIDs has the last known boot ID of each node with a task.
-	bootIDs map[string]string
+	// nodes has the last known version of each node with a task, by ID.
+	nodes map[string]*clusterpb.Node
 }
 
 // observe updates the memory, and returns the losses up to the time of d.
@@ -70,14 +70,13 @@ func (w *lossWatch) observe(d deploy, contact Contact) (loss nodeLoss) {
 // noteBoots returns the nodes of some services that have rebooted since the last call. A reboot that is shorter than the
 // node's lease does not mark it down.
 func (w *lossWatch) noteBoots(d deploy, services []*clusterpb.Service) (rebooted map[string]bool) {
-	known := w.bootIDs
-	w.bootIDs, rebooted = make(map[string]string), make(map[string]bool)
+	known := w.nodes
+	w.nodes, rebooted = make(map[string]*clusterpb.Node), make(map[string]bool)
 	for _, svc := range services {
 		for _, t := range d.tasksOf(svc) {
 			n, _ := d.st.Node(t.GetNodeId())
-			was, is := known[n.GetId()], n.GetDescription().GetBootId()
-			w.bootIDs[n.GetId()] = is
-			rebooted[n.GetId()] = was != "" && is != was
+			w.nodes[n.GetId()] = n
+			rebooted[n.GetId()] = lifecycle.HasRebooted(known[n.GetId()], n)
 		}
 	}
 	return rebooted

@@ -14,6 +14,7 @@ import (
 	"github.com/muster/muster/internal/task/stackplan"
 	"github.com/muster/muster/internal/task/version"
 	"github.com/muster/muster/internal/text"
+	"github.com/muster/muster/manager/internal/release"
 	"github.com/muster/muster/manager/why/judge"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
@@ -148,7 +149,7 @@ func failureOf(svc *clusterpb.Service, specVersion uint64, deployedAt time.Time)
 		return rollbackReason(svc)
 	case !isCurrent:
 		return ""
-	case spec.IsJob(svc.GetSpec()) && !job.IsScheduled(svc.GetSpec()) && job.Current(svc.GetJob()).GetState() == job.Failed:
+	case release.RunsAtDeploy(svc.GetSpec()) && job.Current(svc.GetJob()).GetState() == job.Failed:
 		return "its run failed"
 	case rollout.IsPaused(u.GetState()) && rollout.HasFailed(u):
 		return u.GetMessage()

@@ -5,11 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/muster/muster/manager/internal/release"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
-	"github.com/muster/muster/proto/job"
 	nodepb "github.com/muster/muster/proto/node/v1"
 	"github.com/muster/muster/proto/rollout"
-	"github.com/muster/muster/proto/spec"
 )
 
 // MayMigrate reports whether the application may upgrade the data of a backup just by starting: it differs only by later
@@ -25,8 +24,7 @@ func (a Application) MayMigrate(b *nodepb.RepositoryBackup, earlier []*nodepb.Re
 			}
 			ranOn := func(other *nodepb.RepositoryBackup) bool { return isSameImage(other.GetApplication()[key], image) }
 			isEarlier := slices.ContainsFunc(earlier, ranOn) || hadImageBefore(svc, image, b.GetAt().AsTime())
-			isMigration := spec.IsJob(svc.GetSpec()) && !job.IsScheduled(svc.GetSpec())
-			if isEarlier || isMigration {
+			if isEarlier || release.RunsAtDeploy(svc.GetSpec()) {
 				return false
 			}
 			withCurrentImages[key], hasLaterImage = image, true

@@ -75,12 +75,13 @@ func (tx *tx) recordVerdict(old, svc *clusterpb.Service, next *raftpb.PutService
 // holdAfterLateStart holds a snapshot that was in doubt, unless the task's change shows that it never started. t is nil if
 // the task is deleted.
 func (tx *tx) holdAfterLateStart(old, t *clusterpb.Task) {
+	mayHaveStarted := imageupdate.AwaitsStartReport(old) && !imageupdate.AwaitsStartReport(t) && !imageupdate.NeverStarted(t)
+	if !mayHaveStarted {
+		return
+	}
 	before, _ := tx.services.get(old.GetServiceId())
 	name := imageupdate.SnapshotInDoubt(before, old)
 	if name == "" || !feature.OrderedDeploys.In(tx.cluster.one()) {
-		return
-	}
-	if imageupdate.SnapshotInDoubt(before, t) != "" || imageupdate.NeverStarted(t) {
 		return
 	}
 	svc := shallow(before)

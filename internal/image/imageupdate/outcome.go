@@ -57,11 +57,26 @@ func wasStarted(t *clusterpb.Task) bool {
 	return t.GetRunningAt() != nil || len(status.GetContainers()) > 0 || lifecycle.EndedByItself(status.GetState())
 }
 
+// IsUnstarted is stricter than the negation of [HasStarted]: each node that got a task of the current version has also
+// reported that it never started.
+func IsUnstarted(svc *clusterpb.Service, tasks iter.Seq[*clusterpb.Task]) bool {
+	for t := range tasks {
+		if t.GetSpecVersion() == svc.GetSpecVersion() && t.GetNodeId() != "" && !NeverStarted(t) {
+			return false
+		}
+	}
+	return !HasStarted(svc, tasks)
+}
+
+// AwaitsStartReport reports whether a task's node has yet to report if it has started the task.
+func AwaitsStartReport(t *clusterpb.Task) bool {
+	return t.GetNodeId() != "" && !lifecycle.Ended(t.GetStatus().GetState()) && !wasStarted(t)
+}
+
 // SnapshotInDoubt returns the snapshot from before a task's version, if that version was rolled back as one that never
 // started, although the task's node has yet to report. Otherwise it returns "".
 func SnapshotInDoubt(svc *clusterpb.Service, t *clusterpb.Task) string {
-	awaitsReport := t.GetNodeId() != "" && !lifecycle.Ended(t.GetStatus().GetState()) && !wasStarted(t)
-	if !awaitsReport {
+	if !AwaitsStartReport(t) {
 		return ""
 	}
 	var snapshot string

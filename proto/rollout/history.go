@@ -9,6 +9,7 @@ import (
 
 	"github.com/muster/muster/internal/route/routeopt"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
+	"github.com/muster/muster/proto/job"
 )
 
 // MaxHistory is how many earlier specs a service keeps.
@@ -89,12 +90,17 @@ func Record(old *clusterpb.Service, specVersion uint64, rollback bool) []*cluste
 }
 
 // outcome returns the result to record for the service's current rollout when another spec replaces it. The "rollback"
-// argument is true if the new spec is a rollback.
+// argument is true if the new spec is a rollback. A job's runs stand for its rollout, so that no rollback returns to a
+// version that never completed, and starts the code that was waiting for it.
 func outcome(svc *clusterpb.Service, rollback bool) Outcome {
-	u := svc.GetUpdate()
+	u, isIncompleteJob := svc.GetUpdate(), svc.GetJob().GetIncompleteSince() != 0
 	switch {
 	case rollback:
 		return wasRolledBack
+	case isIncompleteJob && job.Current(svc.GetJob()).GetState() == job.Failed:
+		return hasFailed
+	case isIncompleteJob:
+		return wasInterrupted
 	case HasNone(u.GetState()):
 		return noOutcome
 	case !IsOver(u.GetState()):

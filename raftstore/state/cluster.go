@@ -127,6 +127,9 @@ func (tx *tx) raiseFormat(r *raftpb.RaiseFormat) error {
 	if !feature.CopyChoices.In(old) && feature.CopyChoices.In(c) {
 		tx.recordEarlierChoices()
 	}
+	if !feature.OrderedDeploys.In(old) && feature.OrderedDeploys.In(c) {
+		tx.recordFailedJobs()
+	}
 	if !feature.ImageTags.In(old) {
 		for n := range tx.nodes.all() {
 			tx.recordImageTags(nil, n)

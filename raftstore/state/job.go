@@ -1,15 +1,19 @@
 package state
 
 import (
+	"cmp"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/muster/muster/internal/api/feature"
-	"github.com/muster/muster/internal/task/order"
+	"github.com/muster/muster/internal/image/imageupdate"
+	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/job"
 	raftpb "github.com/muster/muster/proto/raft/v1"
+	"github.com/muster/muster/proto/rollout"
 	"github.com/muster/muster/proto/spec"
 )
 
@@ -34,6 +38,9 @@ func (tx *tx) setJobStatus(c *raftpb.SetJobStatus) error {
 	svc := shallow(old)
 	svc.Job = shallow(c.GetStatus())
 	svc.Job.Version = tx.index
+	if completesRun(old.GetJob(), svc.GetJob()) {
+		svc.Job.IncompleteSince = 0
+	}
 	set(tx, &tx.services, svc)
 	return nil
 }
@@ -61,27 +68,51 @@ func (tx *tx) jobAfterPut(old, svc *clusterpb.Service, rollback bool) *clusterpb
 		// Reopen the run in the same write, so that no reader mistakes the run's old outcome for its new outcome.
 		job.Reopen(svc.GetSpec().GetJob(), job.Current(status), tx.now)
 	}
+	status.IncompleteSince = tx.incompleteSince(old, svc, status, rollback)
 	return status
 }
 
-// recordIncompleteRun marks the version of a job that svc replaces before any of its runs has completed. A rollback would
-// otherwise return to it, and start the code that was waiting for it. It modifies the records that rollout.Record has
-// copied.
-func (tx *tx) recordIncompleteRun(old, svc *clusterpb.Service) {
-	isReplaced := svc.GetSpecVersion() != old.GetSpecVersion()
-	runsOnce := !job.IsScheduled(old.GetSpec()) && !spec.IsGlobal(old.GetSpec()) // a new node reopens a global job's run
-	if !isReplaced || !runsOnce || !order.HasNeverCompleted(old) || !feature.OrderedDeploys.In(tx.cluster.one()) {
-		return
+// incompleteSince returns JobStatus.incomplete_since for the status that a job gets in a write.
+func (tx *tx) incompleteSince(old, svc *clusterpb.Service, status *clusterpb.JobStatus, rollback bool) uint64 {
+	isRolledBack := rollback && svc.GetSpecVersion() != old.GetSpecVersion()
+	switch {
+	case job.IsScheduled(svc.GetSpec()), !feature.OrderedDeploys.In(tx.cluster.one()):
+		return 0
+	case isRolledBack && !repeatsUnfinishedVersion(svc):
+		return 0
+	case isRolledBack, status.GetLastNumber() != old.GetJob().GetLastNumber():
+		return cmp.Or(status.GetIncompleteSince(), svc.GetSpecVersion())
 	}
-	outcome := clusterpb.SpecRecord_OUTCOME_INTERRUPTED
-	if job.Current(old.GetJob()).GetState() == job.Failed {
-		outcome = clusterpb.SpecRecord_OUTCOME_FAILED
-	}
-	for _, r := range svc.GetHistory() {
-		if r.GetSpecVersion() == old.GetSpecVersion() && r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_UNSPECIFIED {
-			r.Outcome = outcome
+	return status.GetIncompleteSince()
+}
+
+func repeatsUnfinishedVersion(svc *clusterpb.Service) bool {
+	for _, r := range slices.Backward(svc.GetHistory()) {
+		if version.Same(r, rollout.Present(svc)) {
+			return version.IsUnfinished(r)
 		}
 	}
+	return false
+}
+
+// recordFailedJobs sets JobStatus.incomplete_since for the changes that failed before state format 7.
+func (tx *tx) recordFailedJobs() {
+	for _, old := range slices.Collect(tx.services.all()) {
+		if job.IsScheduled(old.GetSpec()) || !imageupdate.HasFailedRun(old) {
+			continue
+		}
+		svc := shallow(old)
+		svc.Job = shallow(old.GetJob())
+		svc.Job.IncompleteSince, svc.Job.Version = old.GetSpecVersion(), tx.index
+		set(tx, &tx.services, svc)
+	}
+}
+
+// completesRun reports whether a job's new status has a completed run that the old one does not have.
+func completesRun(old, status *clusterpb.JobStatus) bool {
+	return slices.ContainsFunc(status.GetRuns(), func(r *clusterpb.JobRun) bool {
+		return r.GetState() == job.Completed && job.Find(old, r.GetNumber()).GetState() != job.Completed
+	})
 }
 
 // closeForRollback leaves a job without work after a rollback. The restored spec has had its run, and an old migration

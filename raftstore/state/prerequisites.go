@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"slices"
@@ -86,13 +87,14 @@ func (tx *tx) keepDependentsWaiting(old *clusterpb.Service) {
 	if !feature.OrderedDeploys.In(tx.cluster.one()) || job.IsScheduled(old.GetSpec()) || order.IsFinished(old) {
 		return
 	}
-	name := old.GetSpec().GetName()
+	name, since := old.GetSpec().GetName(), cmp.Or(old.GetJob().GetIncompleteSince(), old.GetSpecVersion())
 	awaitsJob := func(d *clusterpb.Dependency) bool {
 		return strings.EqualFold(d.GetService(), name) && d.GetCondition() == dependency.Completed
 	}
 	for _, svc := range slices.Collect(tx.services.with(serviceByDependency, nameKey(name))) {
 		// A service that a stack's rollback recreates has the version of this command.
-		isLater := svc.GetSpecVersion() >= old.GetSpecVersion() && svc.GetSpecVersion() != tx.index && !version.IsRestored(svc)
+		isRestored := svc.GetSpecVersion() == tx.index || version.IsRestored(svc)
+		isLater := version.Current(svc).First().GetSpecVersion() >= since && !isRestored
 		if isLater && svc.GetPrerequisites() == nil && slices.ContainsFunc(svc.GetSpec().GetDependsOn(), awaitsJob) {
 			tx.setPrerequisites(svc, []string{name}, old.GetSpecVersion())
 		}

@@ -237,7 +237,7 @@ func (tx *tx) putService(p *raftpb.PutService) error {
 		tx.liftGuards(old, svc)
 	}
 	svc.ImageGroup = imageGroupAfter(svc, p)
-	if p.GetSnapshot() != "" && order.AwaitsFirstRun(tx.cluster.one(), old, tx.tasks.with(taskByService, old.GetId())) {
+	if p.GetSnapshot() != "" && order.AwaitsFirstRun(old, tx.tasks.with(taskByService, old.GetId())) {
 		replaceUnusedSnapshot(old, svc, p.GetSnapshot())
 	}
 	set(tx, &tx.services, svc)
@@ -303,7 +303,6 @@ func (tx *tx) withNewSpec(old *clusterpb.Service, next *raftpb.PutService) (*clu
 	if old.GetSpec() != nil && !svc.GetRepeatedSpec() {
 		svc.History = rollout.Record(old, svc.GetSpecVersion(), next.GetRollback())
 		svc.History[len(svc.History)-1].Snapshot = next.GetSnapshot()
-		tx.recordIncompleteRun(old, svc)
 	}
 	return svc, nil
 }

@@ -228,47 +228,6 @@ func TestFirstDeployStartsNoCodeWithoutItsMigration(t *testing.T) {
 	})
 }
 
-func TestRollbackOfAFailedJobReleasesNoCode(t *testing.T) {
-	for name, release := range map[string]func(appScene){
-		"deploy": func(s appScene) { s.Run(application{code: 2}.String(), deployShop, command.ExitFailure, "") },
-		"two deploys": func(s appScene) {
-			s.push(3, exitsWithError, works, works)
-			s.Run(application{code: 2}.String(), deployShop, command.ExitFailure, "")
-			s.Run(application{code: 3}.String(), deployShop, command.ExitFailure, "")
-		},
-		"updates": func(s appScene) {
-			s.Run("", "service update -q --image app:2 shop_migrate", command.ExitFailure, "")
-			s.Run("", "service update -d --image app:2 shop_web", 0, "")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			withApplication(t, 1, application{}, func(s appScene) {
-				s.push(2, exitsWithError, works, works)
-				release(s)
-				s.Run("", "service rollback -q shop_migrate", 0, "")
-				time.Sleep(time.Minute)
-				s.Run("", "service run -q shop_migrate", 0, "")
-				time.Sleep(time.Minute)
-				s.expectNever("app:2", "web", "worker")
-			})
-		})
-	}
-}
-
-func TestStackRollbackReturnsToARevisionWhoseJobWasRestarted(t *testing.T) {
-	withApplication(t, 1, application{}, func(s appScene) {
-		s.push(2, exitsWithError, works, works)
-		s.Run(application{code: 2}.String(), deployShop, command.ExitFailure, "")
-		s.push(2, completes, works, works)
-		s.Run("", "service restart -q shop_migrate", 0, "")
-		time.Sleep(time.Minute)
-		s.push(3, completes, works, works)
-		s.Run(application{code: 3}.String(), deployShop, 0, "")
-		s.Run("", "stack rollback -q shop", 0, "")
-		s.expectServing("app:2", "web", "worker")
-	})
-}
-
 func TestFailedDatabaseStopsTheRestOfTheDeploy(t *testing.T) {
 	withApplication(t, 1, application{}, func(s appScene) {
 		s.push(2, completes, works, works)

@@ -137,6 +137,11 @@ func (v Version) verdictIn(svc *clusterpb.Service) Verdict {
 	return Untested
 }
 
+// IsUnfinished reports whether the rollout or the run of a past record has failed or was interrupted.
+func IsUnfinished(r *clusterpb.SpecRecord) bool {
+	return verdictOf(r) == Untested || verdictOf(r) == Failed
+}
+
 // verdictOf returns the result of a record's own rollout.
 func verdictOf(r *clusterpb.SpecRecord) Verdict {
 	switch r.GetOutcome() {

@@ -53,13 +53,20 @@ func groupWarnings(r Result, s Service, _ *clusterpb.SpecRecord) (warnings []str
 	if put.GetImageGroup() == "" { // the user may not roll all of them back
 		return []string{fmt.Sprintf("other services with the same image keep their version of that deploy; %q undoes the whole deploy", undoDeploy)}
 	}
-	var following, staying []string
+	var following, staying, unmigrated []string
 	for _, other := range release.StillOnRelease(r.After, s.New) {
-		if release.KeepsRelease(r.After, other) {
-			staying = append(staying, other.GetSpec().GetName())
-		} else {
-			following = append(following, other.GetSpec().GetName())
+		switch name := other.GetSpec().GetName(); {
+		case release.KeepsRelease(r.After, other):
+			staying = append(staying, name)
+		case release.WouldBeUnmigrated(other, s.New):
+			unmigrated = append(unmigrated, name)
+		default:
+			following = append(following, name)
 		}
+	}
+	if len(unmigrated) > 0 {
+		warnings = append(warnings, fmt.Sprintf("these services have the same image, but are not rolled back, because the job never completed that version: %s; %q undoes the whole deploy",
+			strings.Join(unmigrated, ", "), undoDeploy))
 	}
 	if len(following) > 0 {
 		warnings = append(warnings, "these services have the same image and changed in the same deploy, so they are rolled back too: "+strings.Join(following, ", "))

@@ -43,7 +43,7 @@ func asksForSnapshot(put *raftpb.PutService) bool {
 func NeedsSnapshot(before, after *state.State, put *raftpb.PutService) bool {
 	was, exists := before.Service(put.GetId())
 	is, _ := after.Service(put.GetId())
-	willRun := is.GetSpecVersion() != was.GetSpecVersion() || order.AwaitsFirstRun(before.Cluster(), was, before.TasksOf(was.GetId()))
+	willRun := is.GetSpecVersion() != was.GetSpecVersion() || order.AwaitsFirstRun(was, before.TasksOf(was.GetId()))
 	runsJob := asksForSnapshot(put) && willRun
 	movesDigest := exists && hasUpdates(before, put) && !slices.Equal(versionsOf(was), versionsOf(is))
 	return runsJob || movesDigest

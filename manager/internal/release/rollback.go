@@ -1,7 +1,6 @@
 package release
 
 import (
-	"cmp"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -151,9 +150,9 @@ func Followers(st *state.State, failed *clusterpb.Service) (puts []*raftpb.PutSe
 }
 
 // staysBehind reports whether a service that [canRevert] does not follow a failure. Besides its data, the reason may be that
-// the state rejects its earlier spec, as when another service has taken its port.
+// its earlier spec is not migrated, or that the state rejects it, as when another service has taken its port.
 func staysBehind(st *state.State, svc, failed *clusterpb.Service) bool {
-	if KeepsRelease(st, svc) {
+	if KeepsRelease(st, svc) || WouldBeUnmigrated(svc, failed) {
 		return true
 	}
 	_, err := raftstore.DryRun(st, state.PutService(RestoreBefore(svc, failed)))
@@ -178,11 +177,10 @@ func StillOnRelease(st *state.State, svc *clusterpb.Service) []*clusterpb.Servic
 
 // RestoreBefore returns the rollback with which a service follows the failure of another one.
 func RestoreBefore(svc, failed *clusterpb.Service) *raftpb.PutService {
-	back := recordBefore(svc, releaseVersion(svc))
 	if !isDeployed(svc) {
-		return restoreImages(svc, back)
+		return restoreImages(svc, recordBefore(svc, releaseVersion(svc)))
 	}
-	return restoreSpec(svc, cmp.Or(recordBefore(svc, leftAt(failed, sinceRelease(failed)[1].First())), back))
+	return restoreSpec(svc, matchingRecord(svc, failed))
 }
 
 // FollowFailure returns the changes of one command that performs the rollbacks of [Followers].
@@ -195,22 +193,6 @@ func FollowFailure(st *state.State, failed *clusterpb.Service) (changes []*raftp
 		changes = append(changes, state.PutService(put))
 	}
 	return changes
-}
-
-// leftAt returns the spec version with which a service left the image that a rollback has restored. That is earlier than its
-// release if the deploy before it had failed too.
-func leftAt(svc *clusterpb.Service, restored *clusterpb.SpecRecord) uint64 {
-	at := releaseVersion(svc)
-	for _, r := range slices.Backward(svc.GetHistory()) {
-		switch {
-		case r.GetSpecVersion() >= releaseVersion(svc):
-		case imageIn(r) == imageIn(restored):
-			return at
-		default:
-			at = r.GetSpecVersion()
-		}
-	}
-	return releaseVersion(svc)
 }
 
 // restoreSpec returns a write of an earlier record, with the current replica count if the service was scaled after its release.

@@ -38,12 +38,13 @@ func isChanging(i imageupdate.Image) bool {
 }
 
 // LeftBehind returns the services that keep a deploy's image, although svc has been rolled back from it. It omits those with
-// the tag of svc, which [Split] reports.
+// the tag of svc, which [Split] reports, and those that still wait to run the image.
 func LeftBehind(st *state.State, svc *clusterpb.Service) []*clusterpb.Service {
 	if IsBusy(svc) {
 		return nil
 	}
 	return slices.DeleteFunc(StillOnRelease(st, svc), func(other *clusterpb.Service) bool {
-		return !staysBehind(st, other, svc) || TagOf(mainImage(other)) == TagOf(mainImage(svc))
+		isWaiting := other.GetPrerequisites() != nil && WouldBeUnmigrated(other, svc)
+		return isWaiting || !staysBehind(st, other, svc) || TagOf(mainImage(other)) == TagOf(mainImage(svc))
 	})
 }

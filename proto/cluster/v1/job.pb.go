@@ -703,8 +703,11 @@ type JobStatus struct {
 	// skipped_at is the last scheduled time that was skipped, and skipped_reason is the reason.
 	SkippedAt     *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=skipped_at,json=skippedAt,proto3" json:"skipped_at,omitempty"`
 	SkippedReason string                 `protobuf:"bytes,8,opt,name=skipped_reason,json=skippedReason,proto3" json:"skipped_reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// incomplete_since is the oldest spec version that has started a run since the job last completed one, or returned
+	// to a version that had. It is 0 if there is none, and for a job with a schedule. Set by the state machine.
+	IncompleteSince uint64 `protobuf:"varint,9,opt,name=incomplete_since,json=incompleteSince,proto3" json:"incomplete_since,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *JobStatus) Reset() {
@@ -791,6 +794,13 @@ func (x *JobStatus) GetSkippedReason() string {
 		return x.SkippedReason
 	}
 	return ""
+}
+
+func (x *JobStatus) GetIncompleteSince() uint64 {
+	if x != nil {
+		return x.IncompleteSince
+	}
+	return 0
 }
 
 // JobRun is one execution of a job. Each of its slots must complete once.
@@ -1035,7 +1045,7 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x1a1\n" +
 	"\x05Range\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\rR\x05first\x12\x12\n" +
-	"\x04last\x18\x02 \x01(\rR\x04last\"\xea\x02\n" +
+	"\x04last\x18\x02 \x01(\rR\x04last\"\x9b\x03\n" +
 	"\tJobStatus\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12&\n" +
 	"\x04runs\x18\x02 \x03(\v2\x12.cluster.v1.JobRunR\x04runs\x12(\n" +
@@ -1047,7 +1057,8 @@ const file_cluster_v1_job_proto_rawDesc = "" +
 	"\anext_at\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x06nextAt\x129\n" +
 	"\n" +
 	"skipped_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tskippedAt\x12%\n" +
-	"\x0eskipped_reason\x18\b \x01(\tR\rskippedReason\"\x9b\a\n" +
+	"\x0eskipped_reason\x18\b \x01(\tR\rskippedReason\x12/\n" +
+	"\x10incomplete_since\x18\t \x01(\x04B\x04\xe0\xf9\x18\aR\x0fincompleteSince\"\x9b\a\n" +
 	"\x06JobRun\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x124\n" +
 	"\atrigger\x18\x02 \x01(\x0e2\x1a.cluster.v1.JobRun.TriggerR\atrigger\x12.\n" +

@@ -34,7 +34,7 @@ func (p *planner) renewSnapshots() {
 		if isWritten || staysIdle || len(svc.GetSpec().GetJob().GetSnapshotBefore()) == 0 {
 			continue
 		}
-		if old, _ := p.before.Service(svc.GetId()); order.AwaitsFirstRun(p.before.Cluster(), old, p.before.TasksOf(old.GetId())) {
+		if old, _ := p.before.Service(svc.GetId()); order.AwaitsFirstRun(old, p.before.TasksOf(old.GetId())) {
 			p.renewals = append(p.renewals, &raftpb.PutService{
 				Id: old.GetId(), Version: old.GetVersion(), Spec: old.GetSpec(), Images: old.GetImages(), Restarts: old.GetRestarts(),
 			})

@@ -1,6 +1,8 @@
 package rollouts
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -89,6 +91,23 @@ func TestAdviceAfterSeveralAttemptsNamesTheFirstAndLastSnapshots(t *testing.T) {
 		time.Sleep(time.Minute)
 		s.Run(file(3), deployShop, command.ExitRolledBack, "")
 		snapshots := s.Snapshots()
-		s.Run("", "findings", 0, "restore shop_data "+snapshots[0]+" (if you restored that snapshot before the last update, use "+snapshots[1]+" instead)")
+		s.Run("", "findings", 0, "restore shop_data "+snapshots[0]+" (that undoes several updates; to undo only the last one, use "+snapshots[1]+" instead)")
+	})
+}
+
+func TestChangesOfSettingsKeepTheSnapshotFromBeforeTheImage(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(2, completes, works, works)
+		var first string
+		for setting := range 6 {
+			keys := fmt.Sprintf("command: migrate, environment: {A: %d}, x-muster: {snapshot_before: [data]},", setting)
+			s.Run(strings.Replace(application{code: 2}.String(), "command: migrate,", keys, 1), deployShop, 0, "")
+			first = cmp.Or(first, s.Snapshots()[0])
+		}
+		time.Sleep(time.Minute)
+		if kept := s.Snapshots(); len(kept) != 4 || kept[0] != first {
+			t.Errorf("got %q, want %s and the last three", kept, first)
+		}
+		s.Run("", "stack rollback -q --to 1 shop", 0, "backup restore shop_data "+first)
 	})
 }

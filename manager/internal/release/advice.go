@@ -26,8 +26,8 @@ type Restore struct {
 type candidate struct {
 	Snapshot
 
-	// later is the snapshot from before the service's last update, if that is another one. The user may then have restored
-	// this one in between, and removed it. The state records neither.
+	// later is the snapshot from before the service's last update, if that is another one. It loses fewer writes, and only
+	// the user knows whether the earlier updates were harmless, or have been undone already.
 	later string
 	// isUnstarted is set if the change is the current version, which has not reported a start.
 	isUnstarted bool
@@ -56,7 +56,7 @@ func caveatOf(name string, all []candidate) string {
 	last := slices.MaxFunc(sharing, func(a, b candidate) int { return cmp.Compare(a.later, b.later) })
 	switch {
 	case last.later != "":
-		return " (if you restored that snapshot before the last update, use " + last.later + " instead)"
+		return " (that undoes several updates; to undo only the last one, use " + last.later + " instead)"
 	case !slices.ContainsFunc(all, func(c candidate) bool { return !c.isUnstarted }): // another one may have the same volume
 		return " (only if the new version has started, which no node has reported)"
 	}

@@ -75,6 +75,11 @@ func writableMounts(s *clusterpb.ServiceSpec) (names []string) {
 // all those of the services that write to a volume in its snapshot_before. A volume whose data is outside the node's
 // volume directory cannot have snapshots.
 func Volumes(st *state.State, s *clusterpb.ServiceSpec) map[string][]string {
+	return volumesWith(st, s, s.GetJob().GetSnapshotBefore())
+}
+
+// volumesWith is [Volumes] with another value of snapshot_before.
+func volumesWith(st *state.State, s *clusterpb.ServiceSpec, selected []string) map[string][]string {
 	byNode := make(map[string][]string)
 	add := func(n *clusterpb.Node, name string) {
 		stored := volume.On(n, name)
@@ -84,7 +89,7 @@ func Volumes(st *state.State, s *clusterpb.ServiceSpec) map[string][]string {
 		}
 	}
 	writers := slices.DeleteFunc(state.StackServices(st, stack.Of(s)), func(svc *clusterpb.Service) bool {
-		return !Writes(svc.GetSpec(), s.GetJob().GetSnapshotBefore()...)
+		return !Writes(svc.GetSpec(), selected...)
 	})
 	if own, ok := st.ServiceByName(s.GetName()); ok {
 		writers = append(writers, own)
@@ -97,13 +102,11 @@ func Volumes(st *state.State, s *clusterpb.ServiceSpec) map[string][]string {
 
 // SnapshotVolumes is [Volumes] for all snapshots in a service's history, whose specs may differ from the current one.
 func SnapshotVolumes(st *state.State, svc *clusterpb.Service) map[string][]string {
-	byNode := Volumes(st, svc.GetSpec())
+	selected := slices.Clone(svc.GetSpec().GetJob().GetSnapshotBefore())
 	for _, s := range Snapshots(svc) {
-		for node, names := range Volumes(st, s.spec) {
-			byNode[node] = slices.Compact(slices.Sorted(slices.Values(append(names, byNode[node]...))))
-		}
+		selected = append(selected, s.spec.GetJob().GetSnapshotBefore()...)
 	}
-	return byNode
+	return volumesWith(st, svc.GetSpec(), selected)
 }
 
 // eachCopy visits the copies that a service's tasks write to. Without tasks, those are the copies that were used last.
@@ -206,10 +209,25 @@ func IsReturn(after *state.State, put *raftpb.PutService) bool {
 	return put.GetRollback() || !isImageUpdate && !asksForSnapshot(put) && guard.ChangeOf(svc) == guard.Return
 }
 
-// IsKept reports whether a snapshot of a service is held, or among the last [KeptSnapshots] others in its history.
+// IsKept reports whether a snapshot of a service is held, is among the last [KeptSnapshots] others in its history, or
+// precedes its current image.
 func IsKept(svc *clusterpb.Service, name string) bool {
 	held := svc.GetHeldSnapshots()
 	others := slices.DeleteFunc(Snapshots(svc), func(s Snapshot) bool { return s.Unused || slices.Contains(held, s.Name) })
 	last := others[max(0, len(others)-KeptSnapshots):]
-	return slices.Contains(held, name) || slices.ContainsFunc(last, func(s Snapshot) bool { return s.Name == name })
+	isNamed := func(s Snapshot) bool { return s.Name == name }
+	precedesImage := name == snapshotBeforeImage(svc) && slices.ContainsFunc(others, isNamed)
+	return slices.Contains(held, name) || slices.ContainsFunc(last, isNamed) || precedesImage
+}
+
+// snapshotBeforeImage returns the first snapshot since a service left its previous image, or "". Changes of a job's
+// settings take further ones, but only this one has the data for the previous code.
+func snapshotBeforeImage(svc *clusterpb.Service) (name string) {
+	for _, r := range slices.Backward(svc.GetHistory()) {
+		name = cmp.Or(r.GetSnapshot(), name)
+		if imageIn(r) != imageOf(svc) {
+			return name
+		}
+	}
+	return ""
 }

@@ -15,9 +15,6 @@ const (
 	shopDeploy = "stack deploy --on-drift overwrite --update-images -c - shop"
 	// migrationWait ends the wait for a migration that a fault prevents.
 	migrationWait = 30 * time.Second
-	// maxReruns limits the additional migrations of a damaging version. A volume keeps a job's last three snapshots, and
-	// only the first has the rows.
-	maxReruns = 2
 )
 
 // deployFaults returns the steps that deploy a new version of the application, and interfere with that deploy.
@@ -53,15 +50,11 @@ func (s *shop) deployFaults() []fault {
 // would replace a damaging version before it has run.
 func (s *shop) editApp(image shopImage) {
 	s.intervened = true
-	if s.latest.damages || s.hasPendingDamage() {
-		s.reruns++
-	} else {
+	s.appSetting++
+	if !s.latest.damages && !s.hasPendingDamage() {
 		s.failDownloads(nil)
 		image.tag = "app:1"
 		s.push(image)
-	}
-	if s.reruns <= maxReruns {
-		s.appSetting++
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"github.com/muster/muster/integration/cluster"
 	"github.com/muster/muster/proto/lifecycle"
 	"github.com/muster/muster/proto/pod"
-	"github.com/muster/muster/proto/rollout"
 )
 
 const (
@@ -26,8 +25,6 @@ type shopMigrations struct {
 	mu sync.Mutex
 	// completedAt has the time of the first successful migration of each pinned image.
 	completedAt map[string]time.Time
-	// restored has the images that a rollback has started. A rollback runs no job.
-	restored map[string]bool
 	// displaced has the tasks whose node was marked down while they ran.
 	displaced map[string]bool
 	// rolledBackAt is the end of the last rollback command, or a future time while one runs.
@@ -36,7 +33,7 @@ type shopMigrations struct {
 }
 
 func newShopMigrations() *shopMigrations {
-	return &shopMigrations{completedAt: make(map[string]time.Time), restored: make(map[string]bool), displaced: make(map[string]bool)}
+	return &shopMigrations{completedAt: make(map[string]time.Time), displaced: make(map[string]bool)}
 }
 
 // run observes the containers until ctx is done.
@@ -59,7 +56,7 @@ func (m *shopMigrations) run(ctx context.Context, tr *trial) {
 				case "shop_migrate":
 					watchers.Go(func() { m.awaitExit(ctx, n, c) })
 				case "shop_web", "shop_worker":
-					m.checkStart(tr, c)
+					m.checkStart(c)
 				}
 			}
 		}
@@ -96,19 +93,20 @@ func (m *shopMigrations) awaitExit(ctx context.Context, n *cluster.Node, c clust
 	}
 }
 
-func (m *shopMigrations) checkStart(tr *trial, c cluster.Container) {
+// checkStart also applies to a rollback, which runs no job and must therefore choose a migrated version.
+func (m *shopMigrations) checkStart(c cluster.Container) {
 	service, image := c.Task.GetServiceName(), pinnedImage(c)
-	isRollback := rollout.IsRollback(tr.Service(service).GetUpdate().GetState())
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	completedAt, isMigrated := m.completedAt[image]
-	switch {
-	case isMigrated && !completedAt.After(c.StartedAt), m.restored[image]:
-	case isRollback:
-		m.restored[image] = true
-	default:
+	if completedAt, isMigrated := m.completedAt[image]; !isMigrated || completedAt.After(c.StartedAt) {
 		m.violation = errors.Join(m.violation, fmt.Errorf("%w: %s with %.22s at %s", errNotMigrated, service, image, c.StartedAt.Format("15:04:05.000")))
 	}
+}
+
+func (m *shopMigrations) hasCompleted(image string) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return !m.completedAt[image].IsZero()
 }
 
 // duringRollback calls f, which may stop the migrations that exist by its end.

@@ -137,7 +137,7 @@ func (s *shop) recoverOrders(earlier []string) error {
 	tag, _, _ := strings.Cut(culprit, "@")
 	for _, name := range []string{"shop_db", "shop_web", "shop_worker", "shop_migrate"} {
 		if svc := s.Service(name); pod.Pinned(svc.GetImages(), tag) == culprit {
-			s.rollBack(fmt.Sprintf("service rollback -d --to %d %s", specBefore(svc, tag), name))
+			s.rollBack(fmt.Sprintf("service rollback -d --to %d %s", s.specBefore(svc, tag), name))
 			s.settle()
 		}
 	}
@@ -150,7 +150,6 @@ func (s *shop) recoverOrders(earlier []string) error {
 	err := fmt.Errorf("%w: no command names a snapshot", errRowMissing)
 	for _, command := range s.advice {
 		s.muster(command + " --yes")
-		s.restored = append(s.restored, command)
 		if err = expectStored(earlier, s.nodes, "shop_data"); err == nil {
 			break
 		}
@@ -164,11 +163,13 @@ func (s *shop) recoverOrders(earlier []string) error {
 	return nil
 }
 
-// specBefore returns the number of a service's last spec that has another version of a tag, and was not rolled back.
-func specBefore(svc *clusterpb.Service, tag string) (number uint64) {
+// specBefore returns the number of a service's last spec that has another version of a tag, and was not rolled back. The
+// owner chooses no version whose migration has failed.
+func (s *shop) specBefore(svc *clusterpb.Service, tag string) (number uint64) {
 	for _, r := range svc.GetHistory() {
-		isOther := pod.Pinned(r.GetImages(), tag) != pod.Pinned(svc.GetImages(), tag)
-		if isOther && r.GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
+		image := pod.Pinned(r.GetImages(), tag)
+		isUsable := tag != "app:1" || s.migrations.hasCompleted(image)
+		if image != pod.Pinned(svc.GetImages(), tag) && isUsable && r.GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
 			number = r.GetNumber()
 		}
 	}

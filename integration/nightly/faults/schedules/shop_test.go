@@ -76,7 +76,7 @@ var (
 	}
 	// shopFollowers has the service whose image updates move each tag.
 	shopFollowers = map[string]string{"db:1": "shop_db", "app:1": "shop_web", "notes:1": "shop_notes"}
-	restoreAdvice = regexp.MustCompile(`(backup restore (?:--node \w+ )?shop_data )([\w.-]+\d)(?:"? \(if you restored that snapshot before the last update, use (\S+))?`)
+	restoreAdvice = regexp.MustCompile(`(backup restore (?:--node \w+ )?shop_data )([\w.-]+\d)(?:"? \(that undoes several updates; .*? use (\S+))?`)
 )
 
 // shop is a test cluster (see trial) that runs shopStack.
@@ -87,8 +87,6 @@ type shop struct {
 	pushes, deploys, replicas int
 	// dbSetting is a variable of the database, and appSetting one of the services of app:1.
 	dbSetting, appSetting int
-	// reruns counts the edits of the application during the release of a damaging version.
-	reruns int
 	// violation is the result of the checks that follow a deploy.
 	violation error
 	// latest is the last version that was pushed, and pinned is its reference.
@@ -98,8 +96,6 @@ type shop struct {
 	pinnedApp string
 	// advice has the restore commands that muster has printed during this schedule.
 	advice []string
-	// restored has the restore commands that have run.
-	restored []string
 	// intervened is set if a command has changed a service during this schedule's release, or a pending one.
 	intervened bool
 	recoveries int
@@ -140,12 +136,10 @@ func (s *shop) musterOn(n *cluster.Node, line string) cluster.Output {
 	out := n.MusterWith(ctx, fmt.Sprintf(shopStack, s.replicas, s.deploys, s.dbSetting, s.appSetting), strings.Fields(line)...)
 	s.notef("  muster %s: exit status %d %s", line, out.Status, strings.TrimSpace(out.Err))
 	for _, match := range restoreAdvice.FindAllStringSubmatch(out.Out+out.Err, -1) {
-		command := match[1] + match[2]
-		if later := match[3]; later != "" && slices.Contains(s.restored, command) {
-			command = match[1] + later
-		}
-		if !slices.Contains(s.advice, command) {
-			s.advice = append(s.advice, command)
+		for _, snapshot := range match[2:] { // the owner knows which update has damaged the data
+			if command := match[1] + snapshot; snapshot != "" && !slices.Contains(s.advice, command) {
+				s.advice = append(s.advice, command)
+			}
 		}
 	}
 	return out
@@ -218,7 +212,7 @@ func (s *shop) faults() []fault {
 func (s *shop) release(r *rand.Rand, image shopImage) error {
 	var earlier []string
 	s.rows.between(func() { earlier = slices.Clone(s.rows.orders) })
-	s.advice, s.reruns = nil, 0
+	s.advice = nil
 	s.intervened = s.intervened && s.hasPendingDamage()
 	s.push(image)
 	switch r.IntN(4) {

@@ -61,7 +61,7 @@ func (s *shop) editApp(image shopImage) {
 // hasPendingDamage reports whether a damaging migration has yet to run, or to be undone. A blocked rollout can postpone it
 // to a later schedule.
 func (s *shop) hasPendingDamage() (has bool) {
-	s.rows.between(func() { has = s.rows.damaging[s.pinnedApp] || s.rows.damagedBy != "" })
+	s.rows.between(func() { has = s.rows.damaging[s.pinnedApp] || len(s.rows.damagedBy) > 0 })
 	return has
 }
 

@@ -23,8 +23,8 @@ type shopRows struct {
 	orders, notes []string
 	// damaging is keyed by the pinned image.
 	damaging map[string]bool
-	// damagedBy is the image that has deleted rows since the last recovery, or "".
-	damagedBy string
+	// damagedBy has the images that have deleted rows since the last recovery. A postponed migration can be a second one.
+	damagedBy []string
 	violation error
 }
 
@@ -60,7 +60,8 @@ func (m *shopRows) tick(tr *trial) {
 	}
 	for _, image := range writers {
 		if m.damaging[image] && ordersFile != "" {
-			m.damaging[image], m.damagedBy = false, image
+			m.damaging[image] = false
+			m.damagedBy = append(m.damagedBy, image)
 			m.violation = errors.Join(m.violation, os.Truncate(ordersFile, 0))
 		}
 	}

@@ -127,19 +127,15 @@ func (s *shop) checkNotes() (err error) {
 // recoverOrders follows the guide if a version has damaged the database: it rolls back, and runs the commands that muster
 // has printed. They give up the rows since the snapshot, and must bring the earlier ones back.
 func (s *shop) recoverOrders(earlier []string) error {
-	var culprit string
-	s.rows.between(func() { culprit, s.rows.damagedBy = s.rows.damagedBy, "" })
-	if culprit == "" {
+	var culprits []string
+	s.rows.between(func() { culprits, s.rows.damagedBy = s.rows.damagedBy, nil })
+	if len(culprits) == 0 {
 		return nil
 	}
-	s.notef("%.22s has damaged the data", culprit)
 	s.muster("findings")
-	tag, _, _ := strings.Cut(culprit, "@")
-	for _, name := range []string{"shop_db", "shop_web", "shop_worker", "shop_migrate"} {
-		if svc := s.Service(name); pod.Pinned(svc.GetImages(), tag) == culprit {
-			s.rollBack(fmt.Sprintf("service rollback -d --to %d %s", s.specBefore(svc, tag), name))
-			s.settle()
-		}
+	for _, culprit := range slices.Backward(culprits) {
+		s.notef("%.22s has damaged the data", culprit)
+		s.rollBackFrom(culprit)
 	}
 	held := strings.Fields(s.muster("volume snapshot ls --format {{if(.Held)}}{{.Name}}{{end}} shop_data").Out)
 	if s.intervened { // a change ends the finding with the advice, and a rollback may return to a much earlier version
@@ -161,6 +157,17 @@ func (s *shop) recoverOrders(earlier []string) error {
 	s.rows.between(func() { s.rows.orders = storedRows(s.nodes, "shop_data") })
 	s.muster("volume snapshot rm --force shop_data " + strings.Join(held, " "))
 	return nil
+}
+
+// rollBackFrom rolls back the services that have a pinned image.
+func (s *shop) rollBackFrom(image string) {
+	tag, _, _ := strings.Cut(image, "@")
+	for _, name := range []string{"shop_db", "shop_web", "shop_worker", "shop_migrate"} {
+		if svc := s.Service(name); pod.Pinned(svc.GetImages(), tag) == image {
+			s.rollBack(fmt.Sprintf("service rollback -d --to %d %s", s.specBefore(svc, tag), name))
+			s.settle()
+		}
+	}
 }
 
 // specBefore returns the number of a service's last spec that has another version of a tag, and was not rolled back. The

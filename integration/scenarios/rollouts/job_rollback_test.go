@@ -13,6 +13,7 @@ import (
 	"github.com/muster/muster/proto/job"
 	"github.com/muster/muster/proto/pod"
 	rolloutrules "github.com/muster/muster/proto/rollout"
+	"github.com/muster/muster/proto/stack"
 )
 
 // withVariable returns version 1 of the [application], with one more variable in the services of its image.
@@ -208,5 +209,18 @@ func TestStackRollbackReturnsToARevisionWhoseJobWasRestarted(t *testing.T) {
 		s.Run(application{code: 3}.String(), deployShop, 0, "")
 		s.Run("", "stack rollback -q shop", 0, "")
 		s.expectServing("app:2", "web", "worker")
+	})
+}
+
+// The stack keeps its last good revision, but drops the one that has moved the tag.
+func TestStackRollbackAcrossDroppedRevisionsRestoresTheDigest(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		first := pod.Pinned(s.Service("shop_web").GetImages(), "app:1")
+		s.PushRelease("second", exitsWithError, works, works)
+		for n := range stack.MaxRevisions + 2 {
+			s.Run(withVariable(fmt.Sprint("v", n)), deployShop, command.ExitFailure, "")
+		}
+		s.Run("", "stack rollback -q shop", 0, "")
+		s.ExpectRelease(first)
 	})
 }

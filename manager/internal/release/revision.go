@@ -143,7 +143,8 @@ func revertedImagesBefore(svc *clusterpb.Service, specVersion uint64, end time.T
 
 // ImagesAt returns the digests to which a stack's rollback to a revision returns a service: those that it ran just before
 // the first later revision that moved them. The revision's own digests may be older, because "service update" and the
-// image updates of earlier releases record no revision. svc is nil if the service was removed.
+// image updates of earlier releases record no revision. The result is nil if the revision's own digests apply, as when a
+// dropped revision may have moved them. svc is nil if the service was removed.
 func ImagesAt(record *clusterpb.Stack, to *clusterpb.StackRevision, svc *clusterpb.Service) []*clusterpb.ResolvedImage {
 	name, previous := svc.GetSpec().GetName(), to
 	for _, r := range record.GetRevisions() {
@@ -157,10 +158,13 @@ func ImagesAt(record *clusterpb.Stack, to *clusterpb.StackRevision, svc *cluster
 			before = replaced.GetImages()
 		}
 		isRecreated := previous.GetImages()[name] == nil || r.GetImages()[name] == nil
+		followsGap := r.GetNumber() != previous.GetNumber()+1
+		movedInGap := followsGap && !hasSameDigests(previous.GetImages()[name].GetImages(), r.GetImages()[name].GetImages())
 		switch {
-		case isRecreated:
+		case isRecreated, movedInGap:
 			return nil
-		case isRolled && !slices.Equal(imageupdate.Digests(before), imageupdate.Digests(r.GetImages()[name].GetImages())):
+		case followsGap:
+		case isRolled && !hasSameDigests(before, r.GetImages()[name].GetImages()):
 			return before
 		}
 		previous = r
@@ -169,4 +173,8 @@ func ImagesAt(record *clusterpb.Stack, to *clusterpb.StackRevision, svc *cluster
 		return nil
 	}
 	return svc.GetImages()
+}
+
+func hasSameDigests(a, b []*clusterpb.ResolvedImage) bool {
+	return slices.Equal(imageupdate.Digests(a), imageupdate.Digests(b))
 }

@@ -40,7 +40,8 @@ type ServiceByName func(name string) (*clusterpb.Service, bool)
 // hasFailed reports whether a rollout to the revision was rolled back, paused or interrupted.
 func hasFailed(r *clusterpb.StackRevision, byName ServiceByName) bool {
 	for name, started := range r.GetRollouts() {
-		if svc, _ := byName(name); started.GetFallback() != 0 || rollout.FellShort(svc, started.GetSpecVersion()) {
+		isMarked := started.GetFallback() != 0 || started.GetFellShort()
+		if svc, _ := byName(name); isMarked || rollout.FellShort(svc, started.GetSpecVersion()) {
 			return true
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/oneoff"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
@@ -142,7 +143,7 @@ func (tx *tx) changeStackObjects(c *raftpb.ChangeStack) error {
 	for _, r := range c.GetRevisions() {
 		r = shallow(r)
 		r.CreatedAt, r.Rollouts = now, tx.stackRollouts(stack.Present(old), r)
-		s.Revisions = stack.Append(s.GetRevisions(), r, tx.ServiceByName)
+		s.Revisions = stack.Append(tx.withOutcomes(s.GetRevisions()), r, tx.ServiceByName)
 	}
 	replaceSource(s, c)
 	if c.GetRemove() {
@@ -305,6 +306,27 @@ func (tx *tx) stackRollouts(previous, next *clusterpb.StackRevision) map[string]
 		}
 	}
 	return rollouts
+}
+
+// withOutcomes returns a copy of a stack's revisions in which the rollouts that have fallen short are marked.
+func (tx *tx) withOutcomes(revisions []*clusterpb.StackRevision) []*clusterpb.StackRevision {
+	if !feature.OrderedDeploys.In(tx.cluster.one()) {
+		return revisions
+	}
+	revisions = slices.Clone(revisions)
+	for i, old := range revisions {
+		r := shallow(old)
+		r.Rollouts = maps.Clone(old.GetRollouts())
+		for name, started := range old.GetRollouts() {
+			svc, _ := tx.ServiceByName(name)
+			if isReplaced := svc.GetSpecVersion() != started.GetSpecVersion(); isReplaced && rollout.FellShort(svc, started.GetSpecVersion()) {
+				r.Rollouts[name] = shallow(started)
+				r.Rollouts[name].FellShort = true
+			}
+		}
+		revisions[i] = r
+	}
+	return revisions
 }
 
 // recordFallback records the automatic rollback of a rollout that a stack started. Otherwise the next deploy

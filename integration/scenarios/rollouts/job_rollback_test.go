@@ -224,3 +224,19 @@ func TestStackRollbackAcrossDroppedRevisionsRestoresTheDigest(t *testing.T) {
 		s.ExpectRelease(first)
 	})
 }
+
+func TestStackRollbackSkipsAFailureThatItsServicesHaveForgotten(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(2, exitsWithError, works, works)
+		s.push(3, exitsWithError, works, works)
+		second := application{code: 2}.String()
+		s.Run(second, deployShop, command.ExitFailure, "")
+		s.Run(strings.Replace(second, "  db:", `  front: {image: "web:1"}`+"\n  db:", 1), deployShop, command.ExitFailure, "")
+		s.Run(application{code: 3}.String(), deployShop, command.ExitFailure, "")
+		for n := range rolloutrules.MaxHistory {
+			s.Run("", fmt.Sprintf("service scale -d shop_web=%[1]d shop_worker=%[1]d", 2-n%2), 0, "")
+		}
+		s.Run("", "stack rollback -q shop", 0, "")
+		s.expectOnlyFirstCode()
+	})
+}

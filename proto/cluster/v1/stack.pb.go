@@ -701,7 +701,10 @@ type StackRollout struct {
 	SpecVersion uint64                 `protobuf:"varint,1,opt,name=spec_version,json=specVersion,proto3" json:"spec_version,omitempty"`
 	// fallback is set if the rollout failed and the cluster rolled the service back. It is the number of the
 	// resulting spec in the service's history.
-	Fallback      uint64 `protobuf:"varint,2,opt,name=fallback,proto3" json:"fallback,omitempty"`
+	Fallback uint64 `protobuf:"varint,2,opt,name=fallback,proto3" json:"fallback,omitempty"`
+	// fell_short is set if the rollout had ended without reaching all slots when a later revision was recorded. The
+	// service's own history may drop that outcome before the stack drops the revision.
+	FellShort     bool `protobuf:"varint,3,opt,name=fell_short,json=fellShort,proto3" json:"fell_short,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -748,6 +751,13 @@ func (x *StackRollout) GetFallback() uint64 {
 		return x.Fallback
 	}
 	return 0
+}
+
+func (x *StackRollout) GetFellShort() bool {
+	if x != nil {
+		return x.FellShort
+	}
+	return false
 }
 
 // ObjectSet is a set of objects as declared by a user. Objects have their full names (STACK_web), and use
@@ -1161,10 +1171,12 @@ const file_cluster_v1_stack_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\acontent\x18\x02 \x01(\fB\x03\x80\x01\x01R\acontent\"C\n" +
 	"\x0eResolvedImages\x121\n" +
-	"\x06images\x18\x01 \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\"M\n" +
+	"\x06images\x18\x01 \x03(\v2\x19.cluster.v1.ResolvedImageR\x06images\"r\n" +
 	"\fStackRollout\x12!\n" +
 	"\fspec_version\x18\x01 \x01(\x04R\vspecVersion\x12\x1a\n" +
-	"\bfallback\x18\x02 \x01(\x04R\bfallback\"\xdf\x01\n" +
+	"\bfallback\x18\x02 \x01(\x04R\bfallback\x12#\n" +
+	"\n" +
+	"fell_short\x18\x03 \x01(\bB\x04\xe0\xf9\x18\aR\tfellShort\"\xdf\x01\n" +
 	"\tObjectSet\x127\n" +
 	"\bservices\x18\x01 \x03(\v2\x1b.cluster.v1.DeclaredServiceR\bservices\x123\n" +
 	"\bnetworks\x18\x02 \x03(\v2\x17.cluster.v1.NetworkSpecR\bnetworks\x12.\n" +

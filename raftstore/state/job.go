@@ -86,13 +86,12 @@ func (tx *tx) incompleteSince(old, svc *clusterpb.Service, status *clusterpb.Job
 	return status.GetIncompleteSince()
 }
 
+// repeatsUnfinishedVersion reports whether a job has had its current version before, and has never completed it.
 func repeatsUnfinishedVersion(svc *clusterpb.Service) bool {
-	for _, r := range slices.Backward(svc.GetHistory()) {
-		if version.Same(r, rollout.Present(svc)) {
-			return version.IsUnfinished(r)
-		}
-	}
-	return false
+	present := rollout.Present(svc)
+	same := slices.DeleteFunc(slices.Clone(svc.GetHistory()), func(r *clusterpb.SpecRecord) bool { return !version.Same(r, present) })
+	hasCompleted := func(r *clusterpb.SpecRecord) bool { return r.GetOutcome() == clusterpb.SpecRecord_OUTCOME_UNSPECIFIED }
+	return slices.ContainsFunc(same, version.IsUnfinished) && !slices.ContainsFunc(same, hasCompleted)
 }
 
 // recordFailedJobs sets JobStatus.incomplete_since for the changes that failed before state format 7.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/muster/muster/internal/api/feature"
 	"github.com/muster/muster/internal/task/oneoff"
+	"github.com/muster/muster/internal/task/version"
 	clusterpb "github.com/muster/muster/proto/cluster/v1"
 	"github.com/muster/muster/proto/port"
 	raftpb "github.com/muster/muster/proto/raft/v1"
@@ -315,11 +316,15 @@ func (tx *tx) withOutcomes(revisions []*clusterpb.StackRevision) []*clusterpb.St
 	}
 	revisions = slices.Clone(revisions)
 	for i, old := range revisions {
-		r := shallow(old)
+		r, end := shallow(old), tx.now
+		if i+1 < len(revisions) {
+			end = revisions[i+1].GetCreatedAt().AsTime()
+		}
 		r.Rollouts = maps.Clone(old.GetRollouts())
 		for name, started := range old.GetRollouts() {
 			svc, _ := tx.ServiceByName(name)
-			if isReplaced := svc.GetSpecVersion() != started.GetSpecVersion(); isReplaced && rollout.FellShort(svc, started.GetSpecVersion()) {
+			isReplaced := svc.GetSpecVersion() != started.GetSpecVersion()
+			if isReplaced && rollout.FellShort(svc, started.GetSpecVersion()) && !version.LeftInheritedImages(svc, old, end) {
 				r.Rollouts[name] = shallow(started)
 				r.Rollouts[name].FellShort = true
 			}

@@ -212,16 +212,27 @@ func TestStackRollbackReturnsToARevisionWhoseJobWasRestarted(t *testing.T) {
 	})
 }
 
+func expectDatabase(s scenario.ImageScene, pinned string) {
+	s.T().Helper()
+	db := s.Service("shop_db")
+	if got := pod.Image(db.GetSpec().GetTask(), db.GetImages()); got != pinned {
+		s.T().Errorf("the database has %s, want %s", got, pinned)
+	}
+}
+
 // The stack keeps its last good revision, but drops the one that has moved the tag.
 func TestStackRollbackAcrossDroppedRevisionsRestoresTheDigest(t *testing.T) {
 	withApplication(t, 1, application{}, func(s appScene) {
 		first := pod.Pinned(s.Service("shop_web").GetImages(), "app:1")
 		s.PushRelease("second", exitsWithError, works, works)
+		database := s.Registry.Push("db:1", "patched")
+		s.Run("", "service update -q --image db:1 shop_db", 0, "")
 		for n := range stack.MaxRevisions + 2 {
 			s.Run(withVariable(fmt.Sprint("v", n)), deployShop, command.ExitFailure, "")
 		}
 		s.Run("", "stack rollback -q shop", 0, "")
 		s.ExpectRelease(first)
+		expectDatabase(s.ImageScene, database)
 	})
 }
 
@@ -238,5 +249,38 @@ func TestStackRollbackSkipsAFailureThatItsServicesHaveForgotten(t *testing.T) {
 		}
 		s.Run("", "stack rollback -q shop", 0, "")
 		s.expectOnlyFirstCode()
+	})
+}
+
+func TestServicesFollowAJobWhoseRestartHasFailed(t *testing.T) {
+	withApplication(t, 1, application{}, func(s appScene) {
+		s.push(1, exitsWithError, works, works)
+		s.Run("", "service restart -q shop_migrate", command.ExitFailure, "")
+		for code := 2; code <= 3; code++ {
+			s.push(code, completes, works, works)
+			s.Run(application{code: code}.String(), deployShop+" --on-drift overwrite", 0, "")
+			s.Run("", "service rollback -q shop_migrate", 0, "")
+			time.Sleep(time.Minute)
+			s.expectServing("app:1", "web", "worker")
+		}
+	})
+}
+
+// Revision 3 has only inherited the image that web has left.
+func TestStackRollbackKeepsARevisionAfterARevertedImage(t *testing.T) {
+	const file = `services: {db: {image: "db:%d"}, web: {image: "web:1"}, front: {image: "app:1", environment: {V: "%d"}}}`
+	withShop(t, 1, func(s scenario.ImageScene) {
+		database := s.Registry.Push("db:2", "db 2")
+		s.Run(fmt.Sprintf(file, 1, 1), deployShop, 0, "")
+		s.Registry.Push("web:1", "second")
+		s.Run(fmt.Sprintf(file, 1, 1), deployShop, 0, "")
+		s.Run(fmt.Sprintf(file, 2, 1), deployShop, 0, "")
+		s.Run("", "service rollback -q shop_web", 0, "")
+		s.Run(fmt.Sprintf(file, 2, 2), deployShop+" --resolve-image changed", 0, "")
+		for n := range rolloutrules.MaxHistory {
+			s.Run("", fmt.Sprint("service scale -d shop_web=", 2-n%2), 0, "")
+		}
+		s.Run("", "stack rollback -q shop", 0, "")
+		expectDatabase(s, database)
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -118,27 +117,13 @@ func RollbackTarget(st *state.State, record *clusterpb.Stack, number uint64) (*c
 	revisions := judged.GetRevisions()
 	for i := range len(revisions) - 1 {
 		r, end := revisions[i], revisions[i+1].GetCreatedAt().AsTime()
-		maps.DeleteFunc(r.GetRollouts(), func(name string, started *clusterpb.StackRollout) bool {
+		maps.DeleteFunc(r.GetRollouts(), func(name string, _ *clusterpb.StackRollout) bool {
 			svc, _ := st.ServiceByName(name)
-			changesIt := func(c *clusterpb.ObjectChange) bool { return c.GetObject().GetId() == svc.GetId() }
-			return !slices.ContainsFunc(r.GetChanges(), changesIt) && revertedImagesBefore(svc, started.GetSpecVersion(), end)
+			return version.LeftInheritedImages(svc, r, end)
 		})
 	}
 	target, err := stack.Earlier(judged, number, st.ServiceByName)
 	return stack.Revision(record, target.GetNumber()), err
-}
-
-// revertedImagesBefore reports whether a rollback that changed only digests has ended a spec version before a time.
-func revertedImagesBefore(svc *clusterpb.Service, specVersion uint64, end time.Time) bool {
-	for i, r := range slices.Backward(svc.GetHistory()) {
-		if r.GetSpecVersion() != specVersion || r.GetOutcome() != clusterpb.SpecRecord_OUTCOME_ROLLED_BACK {
-			continue
-		}
-		next := proto.CloneOf(records(svc)[i+1])
-		next.Images = r.GetImages()
-		return next.GetCreatedAt().AsTime().Before(end) && version.Same(r, next)
-	}
-	return false
 }
 
 // ImagesAt returns the digests to which a stack's rollback to a revision returns a service: those that it ran just before
@@ -159,7 +144,7 @@ func ImagesAt(record *clusterpb.Stack, to *clusterpb.StackRevision, svc *cluster
 		}
 		isRecreated := previous.GetImages()[name] == nil || r.GetImages()[name] == nil
 		followsGap := r.GetNumber() != previous.GetNumber()+1
-		movedInGap := followsGap && !hasSameDigests(previous.GetImages()[name].GetImages(), r.GetImages()[name].GetImages())
+		movedInGap := followsGap && isRolled && !hasSameDigests(previous.GetImages()[name].GetImages(), r.GetImages()[name].GetImages())
 		switch {
 		case isRecreated, movedInGap:
 			return nil
